@@ -224,7 +224,7 @@ async fn other_programs_are_refused() {
     let too_old = start(old.clone()).await;
     assert_eq!(
         too_old.to_string(),
-        format!("{} is Envoy 1.37.4, and 1.38.0 or later is needed", old.display())
+        format!("{} is Envoy 1.37.4, and 1.40.0 or later is needed", old.display())
     );
     assert!(matches!(start("/bin/true".into()).await, HostError::NoEnvoy { .. }));
     assert!(matches!(start("/nowhere/envoy".into()).await, HostError::Run { .. }));

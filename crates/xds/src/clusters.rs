@@ -6,13 +6,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use envoy_types::pb::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, CustomClusterType, DiscoveryType, EdsClusterConfig, LbPolicy,
 };
 use envoy_types::pb::envoy::config::cluster::v3::{
-    Cluster as EnvoyCluster, OutlierDetection, TrackClusterStats,
+    CircuitBreakers, Cluster as EnvoyCluster, OutlierDetection, TrackClusterStats,
 };
-use envoy_types::pb::envoy::config::core::v3::{Http1ProtocolOptions, Http2ProtocolOptions};
+use envoy_types::pb::envoy::config::core::v3::{
+    Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as CommonOptions,
+};
 use envoy_types::pb::envoy::extensions::clusters::dns::v3::DnsCluster;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
@@ -33,9 +36,15 @@ use crate::{endpoints, tls};
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Connections that fail in a row before an endpoint is left out for a while.
-const FAILURES: u32 = 3;
+const FAILURES: u32 = 5;
 /// How much of a cluster may be left out at most, in percent.
 const MOST_EJECTED: u32 = 50;
+/// Connections, requests and retries that a cluster has at a time at most: as many as a port of our own data plane has
+/// connections. Envoy's own bounds, 1,024 and three retries, would fail what a rule promises as soon as there is load.
+const AT_A_TIME: u32 = 50_000;
+/// How long a connection of HTTP/1 is kept without a request: shorter than common backends keep it, so that no request is sent
+/// into one that is being closed.
+const HTTP1_IDLE: Duration = Duration::from_secs(4);
 
 /// The resource of a cluster. `known` are its endpoints.
 pub(crate) fn resource(
@@ -120,7 +129,16 @@ fn inline(has_names: bool) -> ClusterDiscoveryType {
 }
 
 fn base(name: &str, connect_timeout: Duration) -> EnvoyCluster {
+    let most = Some(number(AT_A_TIME));
+    let bounds = Thresholds {
+        max_connections: most,
+        max_pending_requests: most,
+        max_requests: most,
+        max_retries: most,
+        ..Thresholds::default()
+    };
     EnvoyCluster {
+        circuit_breakers: Some(CircuitBreakers { thresholds: vec![bounds], ..CircuitBreakers::default() }),
         name: name.to_owned(),
         connect_timeout: Some(duration(connect_timeout)),
         lb_policy: LbPolicy::LeastRequest.into(),
@@ -147,7 +165,12 @@ fn http_options(protocol: UpstreamProtocol, tls: bool) -> Option<HttpProtocolOpt
         UpstreamProtocol::Http2 => explicit(ProtocolConfig::Http2ProtocolOptions(http2)),
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => return None,
     };
-    Some(HttpProtocolOptions { upstream_protocol_options: Some(chosen), ..HttpProtocolOptions::default() })
+    let brief = CommonOptions { idle_timeout: Some(duration(HTTP1_IDLE)), ..CommonOptions::default() };
+    Some(HttpProtocolOptions {
+        upstream_protocol_options: Some(chosen),
+        common_http_protocol_options: (protocol == UpstreamProtocol::Http1).then_some(brief),
+        ..HttpProtocolOptions::default()
+    })
 }
 
 fn explicit(config: ProtocolConfig) -> UpstreamProtocolOptions {

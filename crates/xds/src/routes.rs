@@ -39,7 +39,7 @@ pub(crate) use hosts::{domain, patterns};
 #[cfg(test)]
 pub(crate) use known::HOSTS;
 pub(crate) use known::KnownHosts;
-pub(crate) use matching::pattern_expression as path_pattern;
+pub(crate) use matching::{is_call, pattern_expression as path_pattern};
 pub(crate) use rule::formatted;
 pub(crate) use source::{Instead, Source};
 pub(crate) use table::Scheme;

@@ -1,7 +1,8 @@
-//! One meaning: what the native data plane and Envoy make of the same resources and requests is the same.
+//! One meaning: what the native data plane and Envoy make of the same resources and requests is the same, and the rule
+//! that takes a request is the one that the oracle of routing names.
 //!
 //! Resources and requests are drawn from a seed (`PORTCULLIS_SEED`, else a fixed one), so that rules collide in every way
-//! that precedence, hostnames, paths and filters know. `PORTCULLIS_ROUNDS` runs longer.
+//! that precedence, hostnames, paths and filters know. `PORTCULLIS_SECONDS` goes on for as long.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -10,90 +11,89 @@
     reason = "a test fails by panicking"
 )]
 
+#[path = "differential/client.rs"]
+mod client;
+#[path = "differential/connections.rs"]
+mod connections;
+#[path = "differential/expected.rs"]
+mod expected;
+#[path = "differential/gate.rs"]
+mod gate;
 #[path = "differential/hygiene.rs"]
 mod hygiene;
+#[path = "../../../crates/routing/tests/it/oracle.rs"]
+mod oracle;
 #[path = "differential/outcome.rs"]
 mod outcome;
 #[path = "differential/requests.rs"]
 mod requests;
 #[path = "differential/resources.rs"]
 mod resources;
+#[path = "differential/rules.rs"]
+mod rules;
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
-use portcullis_e2e::{Portcullis, ports};
+use portcullis_e2e::{Portcullis, files};
 
-use outcome::{Client, Outcome};
-use requests::Request;
+use client::Client;
+use expected::Meaning;
+use resources::Site;
 
-/// Sets of resources, and requests of each: above 20,000 cases.
-const ROUNDS: usize = 42;
-const REQUESTS: usize = 500;
+/// Sets of resources, and requests of each: 30,000 cases, of which the oracle judges above 20,000.
+const ROUNDS: usize = 150;
+const REQUESTS: usize = 200;
 
 /// Where each engine serves. Ports are the same, since redirects name them.
 const NATIVE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 1);
 const ENVOY: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
-fn setting(name: &str, default: usize) -> usize {
+fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().map_or(default, |value| value.parse().expect("a number"))
+}
+
+/// Both engines, serving a folder. One worker each: what one connection has seen to be served, all are.
+fn engines(folder: &Path, envoy: &Path, more: &[&str]) -> [Portcullis; 2] {
+    [(NATIVE, &[][..]), (ENVOY, &["--envoy", envoy.to_str().unwrap()])]
+        .map(|(ip, own)| Portcullis::run_on(ip, folder, [&["--echo", "--workers", "1"], own, more].concat()))
 }
 
 #[test]
 fn both_engines_mean_the_same() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let seed = setting("PORTCULLIS_SEED", 7) as u64;
-    let rounds = setting("PORTCULLIS_ROUNDS", ROUNDS);
+    let seed = setting("PORTCULLIS_SEED", 7);
+    let end = Instant::now() + Duration::from_secs(setting("PORTCULLIS_SECONDS", 0));
     let mut random = Rng::with_seed(seed);
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
-    let port = ports::free();
-    fs::write(&file, resources::draw(&mut random, port, 0)).unwrap();
-    let _native = Portcullis::run_on(NATIVE, folder.path(), ["--echo"]);
-    let _envoy = Portcullis::run_on(ENVOY, folder.path(), ["--echo", "--envoy", envoy.to_str().unwrap()]);
-    let (mut cases, mut preflights) = (0, 0);
-    for round in 0..rounds {
-        if round > 0 {
-            replace(&file, &resources::draw(&mut random, port, round));
-        }
-        let [mut native, mut with_envoy] =
-            [NATIVE, ENVOY].map(|ip| Client::new(SocketAddr::from((ip, port))));
-        native.wait_for(round);
-        with_envoy.wait_for(round);
+    let site = Site::new();
+    fs::write(&file, site.draw(&mut random, 0)).unwrap();
+    let _engines = engines(folder.path(), &envoy, &["--log", "error"]);
+    let (mut statuses, mut judged) = (BTreeMap::<u16, usize>::new(), 0);
+    for round in (1..).take_while(|round| *round <= ROUNDS || Instant::now() < end) {
+        let resources = site.draw(&mut random, round);
+        files::replace(&file, &resources);
+        let meaning = Meaning::of(&resources);
+        let mut clients = [NATIVE, ENVOY].map(|ip| Client::of_round(ip, &site, round));
         for _ in 0..REQUESTS {
             let request = requests::draw(&mut random);
-            let (native, envoy) = (native.ask(&request), with_envoy.ask(&request));
-            cases += 1;
-            preflights += usize::from(request.is_preflight());
-            let resources = || fs::read_to_string(&file).unwrap();
-            assert_eq!(native, envoy, "seed {seed}, round {round}: {request}\n{}", resources());
-        }
-    }
-    println!("{cases} cases from seed {seed}, {preflights} of them preflight requests");
-}
-
-/// As deployment tools do: nobody reads half a file.
-fn replace(file: &Path, text: &str) {
-    let new = file.with_extension("new");
-    fs::write(&new, text).unwrap();
-    fs::rename(&new, file).unwrap();
-}
-
-impl Client {
-    /// Waits until the resources of a round are served: a rule of theirs says which they are.
-    fn wait_for(&mut self, round: usize) {
-        let end = Instant::now() + Duration::from_secs(20);
-        let expected = Outcome::redirect(302, &resources::marker(round));
-        let request = Request::marker();
-        while Instant::now() < end {
-            if self.ask(&request) == expected {
-                return;
+            let [native, envoy] = clients.each_mut().map(|client| client.ask(&request));
+            assert_eq!(native, envoy, "seed {seed}, round {round}: {request:?}\n{resources}");
+            if let Some(expected) = meaning.expected(&request) {
+                assert!(
+                    native.is(&expected),
+                    "seed {seed}, round {round}: {request:?} is {expected:?}, not {native:?}\n{resources}"
+                );
+                judged += 1;
             }
-            std::thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
+            *statuses.entry(native.status).or_default() += 1;
         }
-        panic!("round {round} is not served after 20 s: {:?}", self.ask(&request));
     }
+    let cases: usize = statuses.values().sum();
+    println!("{cases} cases from seed {seed}, {judged} judged by the oracle too; by status: {statuses:?}");
 }

@@ -9,7 +9,7 @@ use tokio::process::Command;
 use super::error::HostError;
 
 /// The oldest Envoy that has everything the resources use.
-pub const OLDEST: Version = Version { major: 1, minor: 38, patch: 0 };
+pub const OLDEST: Version = Version { major: 1, minor: 40, patch: 0 };
 
 /// A version of Envoy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -22,7 +22,7 @@ use crate::exit::Failure;
 /// How Envoy is run, where the native data plane is not.
 #[derive(Args, Debug)]
 pub(crate) struct EnvoyOptions {
-    /// Serve with an Envoy that is started and steered here: the path of its program (1.38 or later)
+    /// Serve with an Envoy that is started and steered here: the path of its program (1.40 or later)
     #[arg(long, value_name = "PROGRAM", conflicts_with = "takeover")]
     pub(crate) envoy: Option<PathBuf>,
 }
@@ -115,7 +115,7 @@ impl Running {
             }
         });
         let envoy = Envoy::start(start.program, start.options(socket)?).await.map_err(|error| {
-            Failure::new(error.to_string()).hint("--envoy takes the path of an Envoy program, 1.38 or later")
+            Failure::new(error.to_string()).hint("--envoy takes the path of an Envoy program, 1.40 or later")
         })?;
         Ok(Self { envoy, folder })
     }

@@ -1,9 +1,8 @@
 //! GRPCRoutes: GRPCRouteRule.matches, and which of them and the HTTPRoutes a request meets.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
-use portcullis_model::{Age, CallMatch, HostPattern, HostRank, Listener, Match, PathMatch, Route};
+use portcullis_model::{Age, CallMatch, Listener, Match, PathMatch, Route};
 use portcullis_routing::{Criterion, ListenerTable, PortTable, Verdict};
 use proptest::collection::vec;
 use proptest::option;
@@ -14,7 +13,7 @@ use crate::build::{
     With, aged_route, ask_with, listener_of, port, prefix, route, table, value, with_request,
 };
 use crate::generate::cases;
-use crate::oracle::host_fits;
+use crate::oracle;
 
 /// Empty names are any; `~` before one makes it a regular expression.
 fn call(service: &str, method: &str) -> Match {
@@ -130,61 +129,18 @@ struct Asked {
     x: Option<&'static str>,
 }
 
-/// The greater wins.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    host: HostRank,
-    service: usize,
-    method: usize,
-    headers: usize,
-    age: Reverse<Age>,
-    name: Reverse<String>,
-    rule: Reverse<usize>,
-    matched: Reverse<usize>,
-}
-
-/// The match that takes a call: every one is compared, and the greatest of those that fit wins.
+/// The match that takes a call, by the oracle.
 fn best(listener: &Listener, asked: &Asked) -> Option<String> {
-    let mut fitting = Vec::new();
-    for route in &listener.grpc_routes {
-        let hosts = route.hostnames.iter().filter(|pattern| host_fits(pattern, asked.host));
-        let Some(host) = hosts.map(HostPattern::rank).max() else { continue };
-        for rule in &route.rules {
-            for (index, matched) in rule.matches.iter().enumerate().filter(|(_, one)| fits(one, asked)) {
-                let PathMatch::Call(call) = &matched.path else { panic!("no call") };
-                let characters = |name: &Option<portcullis_model::ValueMatch>| {
-                    name.as_ref().map_or(0, |name| name.as_str().len())
-                };
-                fitting.push(Rank {
-                    host,
-                    service: characters(&call.service),
-                    method: characters(&call.method),
-                    headers: matched.headers.len(),
-                    age: Reverse(route.age),
-                    name: Reverse(format!("{}/{}", route.origin.namespace, route.origin.name)),
-                    rule: Reverse(rule.id.index),
-                    matched: Reverse(index),
-                });
-            }
-        }
-    }
-    let best = fitting.into_iter().max()?;
-    Some(format!("{} {}.{}", best.name.0, best.rule.0, best.matched.0))
-}
-
-fn fits(matched: &Match, asked: &Asked) -> bool {
-    let PathMatch::Call(call) = &matched.path else { return false };
-    let name = |wanted: &Option<portcullis_model::ValueMatch>, name: &str| match wanted {
-        None => true,
-        Some(portcullis_model::ValueMatch::Exact(text)) => **text == *name,
-        Some(portcullis_model::ValueMatch::Regex(pattern)) => pattern.matches(name.as_bytes()),
+    let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
+    let asked = oracle::Asked {
+        host: asked.host.into(),
+        path: format!("/{}/{}", asked.service, asked.method),
+        query: String::new(),
+        method: "POST".into(),
+        headers: asked.x.map(|x| ("x".into(), x.into())).into_iter().collect(),
     };
-    let header = |value: Option<&str>, wanted: &portcullis_model::HeaderMatch| {
-        value.is_some_and(|value| name(&Some(wanted.value.clone()), value))
-    };
-    name(&call.service, asked.service)
-        && name(&call.method, asked.method)
-        && matched.headers.iter().all(|wanted| header(asked.x, wanted))
+    let ((namespace, name), rule, matched) = oracle::best(&of_calls, &asked)?;
+    Some(format!("{namespace}/{name} {rule}.{matched}"))
 }
 
 fn found(table: &ListenerTable<()>, asked: &Asked) -> Option<String> {

@@ -1,11 +1,12 @@
 //! Which match takes a request, found in the plainest way: every match is compared, and the greatest of those
-//! that fit wins.
+//! that fit wins. Both engines are held to it over sockets too (`testing/e2e/tests/differential.rs`).
 
 use std::cmp::Reverse;
 use std::net::IpAddr;
 
-use portcullis_model::{Age, HostPattern, HostRank, Listener, Match, PathMatch, RouteOrder, ValueMatch};
-use portcullis_routing::canonical_path;
+use portcullis_model::{
+    Age, HostPattern, HostRank, Listener, Match, PathMatch, RouteOrder, ValueMatch, canonical_path,
+};
 
 /// A request in canonical form.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub(crate) enum PathRank {
     Prefix(usize),
     Pattern(usize),
     Exact,
+    /// GRPCRouteRule.matches: characters of the service, then of the method. Calls are compared with calls alone.
+    Call(usize, usize),
 }
 
 /// The greater wins.
@@ -95,7 +98,10 @@ fn path_rank(path: &PathMatch) -> PathRank {
         PathMatch::Prefix(prefix) => {
             PathRank::Prefix(elements(&canonical_path(prefix).unwrap()).join("/").len())
         }
-        PathMatch::Call(_) => panic!("calls have an oracle of their own"),
+        PathMatch::Call(call) => {
+            let length = |name: &Option<ValueMatch>| name.as_ref().map_or(0, |name| name.as_str().len());
+            PathRank::Call(length(&call.service), length(&call.method))
+        }
     }
 }
 
@@ -117,7 +123,14 @@ fn fits(matched: &Match, asked: &Asked) -> bool {
             let (wanted, given) = (elements(&prefix), asked.path.split('/').collect::<Vec<_>>());
             wanted.len() <= 1 || given.starts_with(&wanted)
         }
-        PathMatch::Call(_) => panic!("calls have an oracle of their own"),
+        PathMatch::Call(call) => {
+            let names = asked.path[1..].rsplit_once('/');
+            let names = names.filter(|(service, method)| !service.is_empty() && !method.is_empty());
+            let (service, method) = names.unzip();
+            [(&call.service, service), (&call.method, method)].into_iter().all(|(wanted, name)| {
+                wanted.as_ref().is_none_or(|wanted| name.is_some_and(|name| value_fits(wanted, name)))
+            })
+        }
     };
     let method = matched.method.as_deref().is_none_or(|method| method == asked.method);
     let mut headers = matched.headers.iter().map(|header| {

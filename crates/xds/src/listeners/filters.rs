@@ -30,8 +30,7 @@ pub(super) fn of(
     upstreams: &Upstreams<'_>,
 ) -> Vec<HttpFilter> {
     let mutations = announcement.into_iter().map(|filter| (HEADER_MUTATION, filter));
-    // What takes from requests that which only a service may say belongs to the asking.
-    let asking = auth::filters(listeners, upstreams).into_iter().map(|filter| (EXT_AUTHZ, filter));
+    let asking = [(EXT_AUTHZ, auth::place())];
     let counts = listeners.iter().any(|listener| listener.tuning.statistics.calls);
     let statistics = counts.then(|| (GRPC_STATS, calls()));
     let mut filters: Vec<Placed> = mutations.chain(asking).chain(statistics).collect();

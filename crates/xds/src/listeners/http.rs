@@ -15,9 +15,8 @@ use envoy_types::pb::envoy::config::core::v3::{
     CidrRange, Http1ProtocolOptions, Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions, RuntimeUInt32, TypedExtensionConfig,
 };
 use envoy_types::pb::envoy::config::listener::v3::{Filter, filter};
-use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{
-    DirectResponseAction, HeaderMatcher, Route, RouteConfiguration, RouteMatch, VirtualHost, route, route_match,
+    DirectResponseAction, Route, RouteConfiguration, RouteMatch, VirtualHost, route, route_match,
 };
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation as ResponseMutation, Mutations,
@@ -31,17 +30,18 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 };
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation;
 use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfig;
-use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
 use super::{filters, quic, tracing};
 use crate::access_log::{self, Site};
-use crate::routes::{Upstreams, formatted};
+use crate::routes::{Upstreams, formatted, is_call};
 use crate::settings::Settings;
-use crate::values::{any, boolean, duration, matcher, number, same_stream};
+use crate::values::{any, boolean, duration, number, same_stream};
 
 /// Header fields that a head may have: its size is bounded, and that is what counts.
 const MOST_FIELDS: u32 = 1000;
+/// The host of a request of HTTP/1.0 that names none. It is an address, so that only listeners without a hostname take it.
+const NO_HOST: &str = "0.0.0.0";
 /// How long clients may remember where HTTP/3 is served, in seconds.
 const ALTERNATIVE_AGE: u32 = 86_400;
 /// How long a connection that drains stays open after its client was told. Over HTTP/2 and 3 what was sent until then is
@@ -183,6 +183,8 @@ fn read(settings: &Settings) -> HttpConnectionManager {
         }),
         http_protocol_options: Some(Http1ProtocolOptions {
             enable_trailers: true,
+            accept_http_10: true,
+            default_host_for_http_10: NO_HOST.to_owned(),
             ..Http1ProtocolOptions::default()
         }),
         http2_protocol_options: Some(Http2ProtocolOptions {
@@ -238,7 +240,7 @@ fn nobody() -> CidrRange {
 /// Who asks and for what, whatever the client says of it.
 fn forwarded() -> TypedExtensionConfig {
     let set = [
-        ("x-forwarded-for", "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%"),
+        ("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
         ("x-forwarded-host", "%REQ(:authority)%"),
     ];
     let set = set.map(|(name, value)| Action::Append(formatted(name, value)));
@@ -252,33 +254,23 @@ fn forwarded() -> TypedExtensionConfig {
     }
 }
 
-/// A gRPC call is told UNAVAILABLE (14) where HTTP says 500: Envoy has another status for 500, and the right one for 503.
+/// A gRPC call is told UNAVAILABLE (14) where HTTP says 500 or 421: Envoy has another status for these, and the right one for 503.
 fn local_replies() -> LocalReplyConfig {
-    let status = FilterSpecifier::StatusCodeFilter(StatusCodeFilter {
-        comparison: Some(ComparisonFilter {
-            op: 0, // EQ
-            value: Some(RuntimeUInt32 { default_value: 500, runtime_key: "portcullis.local_500".to_owned() }),
-        }),
-    });
-    let call = FilterSpecifier::HeaderFilter(HeaderFilter {
-        header: Some(HeaderMatcher {
-            name: "content-type".to_owned(),
-            header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(matcher(MatchPattern::Prefix(
-                "application/grpc".to_owned(),
-            )))),
-            ..HeaderMatcher::default()
-        }),
-    });
-    let filters = [status, call].map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) });
-    let both = FilterSpecifier::AndFilter(AndFilter { filters: filters.into() });
-    LocalReplyConfig {
-        mappers: vec![ResponseMapper {
+    let unavailable = |status: u32| {
+        let value =
+            RuntimeUInt32 { default_value: status, runtime_key: format!("portcullis.local_{status}") };
+        let comparison = Some(ComparisonFilter { op: 0, value: Some(value) }); // EQ
+        let status = FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison });
+        let call = FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(is_call()) });
+        let filters = [status, call].map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) });
+        let both = FilterSpecifier::AndFilter(AndFilter { filters: filters.into() });
+        ResponseMapper {
             filter: Some(AccessLogFilter { filter_specifier: Some(both) }),
             status_code: Some(number(503)),
             ..ResponseMapper::default()
-        }],
-        body_format: None,
-    }
+        }
+    };
+    LocalReplyConfig { mappers: [421, 500].map(unavailable).into(), body_format: None }
 }
 
 /// What the identifier of a request has to do with traces, if not what it usually has.

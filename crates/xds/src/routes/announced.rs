@@ -22,10 +22,7 @@ pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
         let (earlier, rest) = ordered.split_at(index);
         let Some((announced, later)) = rest.split_first() else { return Vec::new() };
         match answering(announced.rule) {
-            Some(cors) if announced.rule.auths().next().is_none() => {
-                cors::preflights(cors, announced.matched, &rule::name(announced))
-            }
-            Some(_) => Vec::new(),
+            Some(cors) => cors::preflights(cors, announced.matched, &rule::name(announced)),
             None => plain(earlier, announced, later, site),
         }
     });

@@ -14,8 +14,17 @@ const NEVER: &str = r"[^\x00-\x{10FFFF}]";
 
 /// An expression for a path, which has no query; nothing where it asks for an end of the path in its middle.
 pub(super) fn of_path(pattern: &str) -> Option<String> {
+    without(pattern, b"?")
+}
+
+/// The same for one element of a path.
+pub(super) fn of_element(pattern: &str) -> Option<String> {
+    without(pattern, b"/?")
+}
+
+fn without(pattern: &str, excluded: &[u8]) -> Option<String> {
     written(pattern, &|bytes| {
-        let raw = ranges(bytes, |byte| byte.is_ascii() && byte != b'?');
+        let raw = ranges(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte));
         if raw.is_empty() { NEVER.to_owned() } else { raw }
     })
 }

@@ -21,6 +21,12 @@ pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
     }
 }
 
+/// A domain as `Host` may have it: a dot at the end is the same host, and would else be one of a broader listener.
+pub(super) fn spellings(domain: String) -> Vec<String> {
+    let rooted = (domain != "*").then(|| format!("{domain}."));
+    std::iter::once(domain).chain(rooted).collect()
+}
+
 /// Whether every host of `narrow` is one of `broad`.
 fn covers(broad: &HostPattern, narrow: &HostPattern) -> bool {
     broad.intersects(narrow) && broad.rank() <= narrow.rank()

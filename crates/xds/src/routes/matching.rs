@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::query_parameter_matcher::QueryParameterMatchSpecifier;
-use envoy_types::pb::envoy::config::route::v3::route_match::{GrpcRouteMatchOptions, PathSpecifier};
+use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, QueryParameterMatcher, RouteMatch};
 use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -36,14 +36,28 @@ pub(super) fn route_match(wanted: &Match) -> RouteMatch {
             &wanted.value,
         ))),
     });
-    let is_call = matches!(wanted.path, PathMatch::Call(_));
+    let call = match &wanted.path {
+        PathMatch::Call(call) => std::iter::once(is_call()).chain(has_names(call)).collect(),
+        _ => Vec::new(),
+    };
     RouteMatch {
         path_specifier: Some(path(&wanted.path)),
-        headers: method.into_iter().chain(headers).chain(expressed).collect(),
+        headers: call.into_iter().chain(method).chain(headers).chain(expressed).collect(),
         query_parameters: query.collect(),
-        grpc: is_call.then(GrpcRouteMatchOptions::default),
         ..RouteMatch::default()
     }
+}
+
+/// What makes a request a gRPC call. Envoy's own test knows fewer types, and not gRPC-Web's.
+pub(crate) fn is_call() -> HeaderMatcher {
+    let kind = matcher(MatchPattern::Prefix("application/grpc".to_owned()));
+    header("content-type", StringMatcher { ignore_case: true, ..kind })
+}
+
+/// That a path names a service and a method, where an expression would take an empty name too.
+fn has_names(call: &CallMatch) -> Option<HeaderMatcher> {
+    let takes_empty = call.service.iter().chain(&call.method).any(|name| name.takes(b""));
+    takes_empty.then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
 }
 
 /// Every request.
@@ -119,17 +133,21 @@ fn call(wanted: &CallMatch) -> PathSpecifier {
             PathSpecifier::Path(format!("/{service}/{method}"))
         }
         (service, method) => {
-            let (service, method) = (name(service, ".+"), name(method, "[^/]+"));
+            let service = name(service, ".+", expression::of_path);
+            let method = name(method, "[^/]+", expression::of_element);
             PathSpecifier::SafeRegex(regex(format!("/{service}/{method}")))
         }
     }
 }
 
-fn name(wanted: &Option<ValueMatch>, any: &str) -> String {
+/// A name as a part of the path, in which `^` and `$` of its expression would match nothing.
+fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String>) -> String {
     match wanted {
         None => any.to_owned(),
         Some(ValueMatch::Exact(name)) => quoted(name),
-        Some(ValueMatch::Regex(pattern)) => format!("(?:{})", pattern.as_str()),
+        Some(ValueMatch::Regex(pattern)) => {
+            as_part(pattern.as_str()).unwrap_or_else(|| format!("(?:{})", pattern.as_str()))
+        }
     }
 }
 

@@ -23,17 +23,9 @@ use crate::values::{duration, number};
 pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
     let rule = &**ordered.rule;
     let matched = route_match(ordered.matched);
-    let base = Route { name: name(ordered), r#match: Some(matched), ..Route::default() };
-    // Filters that only a rule turns on cannot be turned on where others have looked at the request before, since the rule
-    // may be another one by then.
-    let asks = rule.auths().next().is_some();
-    if asks && !(rule.auths().all(auth::is_possible) && site.listener.filters.is_empty()) {
-        return vec![answering(base, 500)];
-    }
-    let base = Route {
-        typed_per_filter_config: auth::switches(rule.auths(), site.listener, false, site.upstreams),
-        ..base
-    };
+    let typed_per_filter_config = auth::of_rule(rule, site);
+    let base =
+        Route { name: name(ordered), r#match: Some(matched), typed_per_filter_config, ..Route::default() };
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![answering(base, failure.status)],
         portcullis_model::Action::Redirect(target) => {

@@ -13,7 +13,7 @@ use crate::auth;
 use crate::names;
 use crate::values::boolean;
 
-use super::hosts::hostnames;
+use super::hosts::{hostnames, spellings};
 use super::index::Index;
 use super::shape::{Route, RouteTable, VirtualHost};
 use super::{KnownHosts, Site, Upstreams, announced, domain, patterns, rule, tree};
@@ -50,7 +50,7 @@ pub(crate) fn over_tls(
     let others: Vec<&HostPattern> = port.iter().collect();
     let mut hosts = virtual_hosts(listener, &others, scheme, upstreams, known);
     let misdirected = others.iter().filter(|other| ***other != listener.hostname);
-    let domains: Vec<String> = misdirected.filter_map(|other| domain(other)).collect();
+    let domains: Vec<String> = misdirected.filter_map(|other| domain(other)).flat_map(spellings).collect();
     if !domains.is_empty() {
         let misdirected = VirtualHost {
             name: "misdirected".to_owned(),
@@ -117,14 +117,13 @@ fn virtual_hosts(
 fn virtual_host(domain: String, ordered: &[Ordered<'_>], site: &Site<'_>) -> VirtualHost {
     let listener = site.listener;
     let routes = routes_of(ordered, site);
-    let typed_per_filter_config =
-        auth::switches(auth::of_listener(listener).iter(), listener, true, site.upstreams);
+    let typed_per_filter_config = auth::of_host(ordered.iter().map(|ordered| &**ordered.rule), site);
     let matcher = tree::of(&routes);
     let routes = if matcher.is_some() { Vec::new() } else { routes };
     let name = names::host_prefix(&listener.id) + &domain;
     let counted = listener.tuning.statistics.hosts;
     let virtual_clusters = counted.then(|| everything(&name)).into_iter().collect();
-    let domains = vec![domain];
+    let domains = spellings(domain);
     VirtualHost { name, domains, routes, virtual_clusters, typed_per_filter_config, matcher }
 }
 
@@ -141,13 +140,8 @@ fn everything(name: &str) -> VirtualCluster {
 /// The routes for the requests of a site by its matches, in their order.
 fn routes_of(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
     let listener = site.listener;
-    match &listener.filters {
-        ListenerFilters::Fail(failure) => return vec![rule::catching(failure.status)],
-        // Whom Envoy cannot ask as is wanted has no word, so nobody passes.
-        ListenerFilters::Ask(asked) if !asked.iter().all(auth::is_possible) => {
-            return vec![rule::catching(500)];
-        }
-        ListenerFilters::Ask(_) => {}
+    if let ListenerFilters::Fail(failure) = &listener.filters {
+        return vec![rule::catching(failure.status)];
     }
     let cors = ordered.iter().any(|ordered| ordered.rule.cors().is_some());
     let announced = if cors { announced::routes(ordered, site) } else { Vec::new() };

@@ -5,9 +5,9 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use portcullis_e2e::{Portcullis, manifests, ports, program};
+use portcullis_e2e::{manifests, ports, program};
 
-use super::{ENVOY, NATIVE};
+use super::{ENVOY, NATIVE, engines};
 
 /// The list's place in the page.
 const BEGIN: &str = "<!-- what Envoy answers: written by testing/e2e/tests/differential.rs -->\n";
@@ -95,9 +95,8 @@ fn what_envoy_answers_and_we_refuse_is_listed() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
-    fs::write(folder.path().join("all.yaml"), manifests::http(port) + SERVICE).unwrap();
-    let _native = Portcullis::run_on(NATIVE, folder.path(), ["--echo"]);
-    let _envoy = Portcullis::run_on(ENVOY, folder.path(), ["--echo", "--envoy", envoy.to_str().unwrap()]);
+    fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
     let [native, with_envoy] = [NATIVE, ENVOY].map(|ip| SocketAddr::from((ip, port)));
     let sound = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
     assert!(is_answered(native, sound) && is_answered(with_envoy, sound));
@@ -120,9 +119,6 @@ fn what_envoy_answers_and_we_refuse_is_listed() {
         assert_eq!(listed, list, "PORTCULLIS_WRITE=1 writes the list anew");
     }
 }
-
-const SERVICE: &str =
-    "---\napiVersion: v1\nkind: Service\nmetadata: {name: a}\nspec: {ports: [{port: 80}]}\n";
 
 /// Whether the first answer is one of success.
 fn is_answered(server: SocketAddr, request: &str) -> bool {

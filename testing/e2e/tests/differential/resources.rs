@@ -1,259 +1,133 @@
 //! Resources that collide.
 
 use fastrand::Rng;
+use portcullis_e2e::{Authority, manifests, ports};
 use serde_json::{Value, json};
+
+use crate::requests::SERVER_NAMES;
+use crate::{gate, rules};
 
 /// Hostnames of listeners and routes, each of which covers some of the others.
 const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a.test", "*.x.a.test"];
-const EXACT: [&str; 7] = ["/", "/a", "/a/", "/a/b", "/ab", "/a/b/c", "/%61/x"];
-const PREFIXES: [&str; 6] = ["/", "/a", "/a/", "/a/b", "/b", "/a/b/c/"];
-const PATTERNS: [&str; 5] = ["/a/[0-9]+", "/[a-z]+", "/(a|b)/.*", "/a.*", ".*/c"];
-const REPLACEMENTS: [&str; 5] = ["/", "/new", "/new/", "/n/e/w", "/n%2Fw"];
-const METHODS: [&str; 3] = ["GET", "POST", "OPTIONS"];
-const SERVICES: [&str; 3] = ["one", "two", "three"];
 
-/// The host that a round's marker redirects to.
-pub(crate) fn marker_host(round: usize) -> String {
-    format!("round-{round}.test")
+/// What stays from round to round.
+pub(crate) struct Site {
+    pub(crate) clear_port: u16,
+    pub(crate) tls_port: u16,
+    pub(crate) authority: Authority,
+    /// The certificate, and the service that is asked.
+    lasting: String,
 }
 
-/// Where a round's marker redirects to.
+/// The host that is served in one round alone.
 pub(crate) fn marker(round: usize) -> String {
-    format!("http://{}/marker", marker_host(round))
+    format!("round-{round}.marker.example")
 }
 
-/// A set of resources, as a list in JSON.
-pub(crate) fn draw(random: &mut Rng, port: u16, round: usize) -> String {
-    let mut items = vec![
-        json!({
-            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": { "name": "any" },
-            "spec": { "controllerName": "portcullis.dev/gateway-controller" },
-        }),
-        gateway(random, port),
-        marker_route(round),
-    ];
-    items.extend(SERVICES.map(service));
-    let routes = random.usize(1..7);
-    items.extend((0..routes).map(|number| route(random, number)));
-    // Envoy finds the routes of large hosts otherwise than those of small ones.
-    if round % 2 == 1 {
-        items.extend(fillers());
+impl Site {
+    pub(crate) fn new() -> Site {
+        let authority = Authority::default();
+        let secret = authority.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
+        let lasting = secret + &manifests::service("gate", gate::start());
+        Site { clear_port: ports::free(), tls_port: ports::free(), authority, lasting }
     }
-    json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+
+    /// A set of resources.
+    pub(crate) fn draw(&self, random: &mut Rng, round: usize) -> String {
+        let mut items = Vec::from(class(random));
+        let mut listeners = Vec::new();
+        let tls = json!({ "certificateRefs": [{ "name": "all" }] });
+        for alike in [
+            json!({ "protocol": "HTTP", "port": self.clear_port }),
+            json!({ "protocol": "HTTPS", "port": self.tls_port, "tls": tls }),
+        ] {
+            add_listeners(random, round, &alike, &mut listeners);
+        }
+        items.push(object("Gateway", "web", &json!({ "gatewayClassName": "any", "listeners": listeners })));
+        items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
+        items.extend(rules::SERVICES.map(service));
+        items.extend((0..random.usize(1..9)).map(|number| route(random, number, listeners.len())));
+        // Envoy finds the routes of large hosts otherwise than those of small ones.
+        for from in [0, 16, 32].into_iter().filter(|_| round % 2 == 1) {
+            let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
+            items.push(plain_route(&format!("filler-{from}"), &[], paths));
+        }
+        items.iter().fold(self.lasting.clone(), |all, item| format!("{all}---\n{item}\n"))
+    }
 }
 
-fn gateway(random: &mut Rng, port: u16) -> Value {
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    let version = match kind {
+        "Service" => "v1",
+        "EnvoyProxy" => "gateway.envoyproxy.io/v1alpha1",
+        _ => "gateway.networking.k8s.io/v1",
+    };
+    json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name }, "spec": spec })
+}
+
+fn class(random: &mut Rng) -> [Value; 2] {
+    let parameters = json!({ "group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "name": "p" });
+    let class = json!({ "controllerName": "portcullis.dev/gateway-controller", "parametersRef": parameters });
+    let settings = json!({ "preserveRouteOrder": random.u8(..5) == 0 });
+    [object("GatewayClass", "any", &class), object("EnvoyProxy", "p", &settings)]
+}
+
+fn hostnames(random: &mut Rng) -> Vec<&'static str> {
     let mut hostnames: Vec<&str> = HOSTNAMES.into_iter().filter(|_| random.u8(..3) == 0).collect();
     random.shuffle(&mut hostnames);
-    let mut listeners: Vec<Value> = hostnames
-        .iter()
-        .enumerate()
-        .map(|(number, hostname)| {
-            json!({ "name": format!("l{number}"), "protocol": "HTTP", "port": port, "hostname": hostname })
-        })
-        .collect();
-    if listeners.is_empty() || random.bool() {
-        listeners.push(json!({ "name": "any", "protocol": "HTTP", "port": port }));
-    }
-    listeners
-        .push(json!({ "name": "marker", "protocol": "HTTP", "port": port, "hostname": "marker.example" }));
-    json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": { "name": "web" },
-        "spec": { "gatewayClassName": "any", "listeners": listeners },
-    })
+    hostnames
 }
 
-fn marker_route(round: usize) -> Value {
-    let redirect = json!({ "hostname": marker_host(round), "statusCode": 302, "scheme": "http", "port": 80 });
-    json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": "marker" },
-        "spec": {
-            "parentRefs": [{ "name": "web", "sectionName": "marker" }],
-            "hostnames": ["marker.example"],
-            "rules": [{ "filters": [{ "type": "RequestRedirect", "requestRedirect": redirect }] }],
-        },
-    })
+/// Adds the listeners of one port.
+fn add_listeners(random: &mut Rng, round: usize, alike: &Value, listeners: &mut Vec<Value>) {
+    let marker = marker(round);
+    let hostless = (random.u8(..3) > 0).then_some(None);
+    for hostname in hostnames(random).into_iter().map(Some).chain(hostless).chain([Some(&*marker)]) {
+        let mut listener = alike.clone();
+        listener["name"] = format!("l{}", listeners.len()).into();
+        if let Some(hostname) = hostname {
+            listener["hostname"] = hostname.into();
+        }
+        let filters = gate::filters(random);
+        if !filters.is_empty() {
+            listener["filters"] = json!({ "requests": filters });
+        }
+        listeners.push(listener);
+    }
 }
 
 fn service(name: &str) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "Service", "metadata": { "name": name },
-        "spec": { "ports": [{ "port": 80 }] },
-    })
+    object("Service", name, &json!({ "ports": [{ "port": 80 }] }))
 }
 
-fn route(random: &mut Rng, number: usize) -> Value {
-    let mut hostnames: Vec<&str> = HOSTNAMES.into_iter().filter(|_| random.u8(..3) == 0).collect();
-    random.shuffle(&mut hostnames);
-    let rules = random.usize(1..5);
-    let rules: Vec<Value> = (0..rules).map(|_| rule(random)).collect();
-    json!({
-        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
-        "metadata": { "name": format!("r{number}") },
-        "spec": { "parentRefs": [{ "name": "web" }], "hostnames": hostnames, "rules": rules },
-    })
+fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
+    let name = format!("r{number}");
+    let of_calls = random.u8(..4) == 0;
+    let rule = if of_calls { rules::of_calls } else { rules::of_requests };
+    let rules: Vec<Value> =
+        (0..random.usize(1..5)).map(|index| rule(random, &format!("{name}/{index}"))).collect();
+    let mut parent = json!({ "name": "web" });
+    if random.u8(..4) == 0 {
+        parent["sectionName"] = format!("l{}", random.usize(..listeners)).into();
+    }
+    let spec = json!({ "parentRefs": [parent], "hostnames": hostnames(random), "rules": rules });
+    let mut route = object(if of_calls { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
+    route["metadata"]["creationTimestamp"] = format!("202{}-01-01T00:00:00Z", random.u8(..3)).into();
+    route
 }
 
-/// Rules that make every host a large one, of paths that requests seldom have.
-fn fillers() -> impl Iterator<Item = Value> {
-    let rule = |number: usize| {
-        let path = json!({ "type": "PathPrefix", "value": format!("/a/b/c/{number}") });
-        json!({ "matches": [{ "path": path }], "backendRefs": [{ "name": "one", "port": 80 }] })
-    };
-    [0, 16, 32].into_iter().map(move |from| {
-        let rules: Vec<Value> = (from..from + 16).map(rule).collect();
+/// A route with a rule for each prefix.
+fn plain_route(name: &str, hostnames: &[String], paths: impl IntoIterator<Item = String>) -> Value {
+    let rule = |(index, path): (usize, String)| {
         json!({
-            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
-            "metadata": { "name": format!("filler-{from}") },
-            "spec": { "parentRefs": [{ "name": "web" }], "rules": rules },
+            "matches": [{ "path": { "value": path } }],
+            "filters": [rules::naming(&format!("{name}/{index}"), json!({}))],
+            "backendRefs": [{ "name": "one", "port": 80 }],
         })
-    })
-}
-
-fn rule(random: &mut Rng) -> Value {
-    let matches: Vec<Value> = (0..random.usize(1..3)).map(|_| matched(random)).collect();
-    let mut filters = Vec::new();
-    if random.u8(..3) == 0 {
-        filters.push(json!({
-            "type": "RequestHeaderModifier", "requestHeaderModifier": headers(random, "x-in"),
-        }));
-    }
-    if random.u8(..3) == 0 {
-        filters.push(json!({
-            "type": "ResponseHeaderModifier", "responseHeaderModifier": headers(random, "x-out"),
-        }));
-    }
-    if random.u8(..5) == 0 {
-        filters.push(json!({ "type": "CORS", "cors": cors(random) }));
-    }
-    // A prefix can be replaced only where one match has one.
-    let by_prefix = matches.len() == 1 && matches[0]["path"]["type"] == "PathPrefix";
-    match random.u8(..6) {
-        0 => {
-            filters
-                .push(json!({ "type": "RequestRedirect", "requestRedirect": redirect(random, by_prefix) }));
-            return json!({ "matches": matches, "filters": filters });
-        }
-        1 => filters.push(json!({ "type": "URLRewrite", "urlRewrite": rewrite(random, by_prefix) })),
-        _ => {}
-    }
-    json!({ "matches": matches, "filters": filters, "backendRefs": backends(random) })
-}
-
-fn matched(random: &mut Rng) -> Value {
-    let path = match random.u8(..4) {
-        0 => json!({ "type": "Exact", "value": choose(random, &EXACT) }),
-        1 => json!({ "type": "RegularExpression", "value": choose(random, &PATTERNS) }),
-        _ => json!({ "type": "PathPrefix", "value": choose(random, &PREFIXES) }),
     };
-    let mut matched = json!({ "path": path });
-    if random.u8(..4) == 0 {
-        matched["method"] = choose(random, &METHODS).into();
-    }
-    if random.u8(..3) == 0 {
-        matched["headers"] = json!([value_match(random, "x-want")]);
-    }
-    if random.u8(..4) == 0 {
-        matched["queryParams"] = json!([value_match(random, "q")]);
-    }
-    matched
-}
-
-fn value_match(random: &mut Rng, name: &str) -> Value {
-    match random.bool() {
-        true => json!({ "name": name, "value": "1" }),
-        false => json!({ "name": name, "type": "RegularExpression", "value": "[0-9]+|a.*" }),
-    }
-}
-
-fn headers(random: &mut Rng, name: &str) -> Value {
-    match random.u8(..4) {
-        0 => json!({ "set": [{ "name": name, "value": "set 100%" }] }),
-        1 => json!({ "add": [{ "name": name, "value": "added" }] }),
-        2 => json!({ "remove": [name] }),
-        _ => json!({
-            "set": [{ "name": name, "value": "set" }],
-            "add": [{ "name": format!("{name}-more"), "value": "%REQ(:path)%" }],
-        }),
-    }
-}
-
-fn cors(random: &mut Rng) -> Value {
-    json!({
-        "allowOrigins": if random.bool() { json!(["*"]) } else { json!(["https://app.test", "http://*.test"]) },
-        "allowMethods": if random.bool() { json!(["*"]) } else { json!(["GET", "PUT"]) },
-        "allowHeaders": if random.bool() { json!(["*"]) } else { json!(["x-want"]) },
-        "exposeHeaders": ["x-out"],
-        "allowCredentials": random.bool(),
-        "maxAge": 60,
-    })
-}
-
-fn redirect(random: &mut Rng, by_prefix: bool) -> Value {
-    let statuses = [301, 302, 303, 307, 308];
-    let mut redirect = json!({ "statusCode": statuses[random.usize(..statuses.len())] });
-    if random.bool() {
-        redirect["hostname"] = "there.test".into();
-    }
-    if random.u8(..3) == 0 {
-        redirect["scheme"] = choose(random, &["http", "https"]).into();
-    }
-    if random.u8(..3) == 0 {
-        redirect["port"] = [80, 443, 8080][random.usize(..3)].into();
-    }
-    if random.bool() {
-        redirect["path"] = path_change(random, by_prefix);
-    }
-    if redirect.as_object().is_some_and(|fields| fields.len() == 1) {
-        redirect["scheme"] = "https".into();
-    }
-    redirect
-}
-
-fn rewrite(random: &mut Rng, by_prefix: bool) -> Value {
-    let mut rewrite = json!({ "path": path_change(random, by_prefix) });
-    if random.bool() {
-        rewrite["hostname"] = "inside.test".into();
-    }
-    rewrite
-}
-
-fn path_change(random: &mut Rng, by_prefix: bool) -> Value {
-    let replacement = choose(random, &REPLACEMENTS);
-    match by_prefix && random.bool() {
-        true => json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": replacement }),
-        false => json!({ "type": "ReplaceFullPath", "replaceFullPath": replacement }),
-    }
-}
-
-/// Of several backends one alone has a weight: shares are drawn by lot at Envoy.
-fn backends(random: &mut Rng) -> Value {
-    match random.u8(..12) {
-        0 => json!([]),
-        1 => json!([{ "name": "missing", "port": 80 }]),
-        2 => json!([{ "name": "one", "port": 80, "weight": 0 }]),
-        3 => json!([
-            { "name": "one", "port": 80, "weight": 0 },
-            { "name": "two", "port": 80, "filters": [backend_filter(random)] },
-        ]),
-        4 => {
-            let filter = backend_filter(random);
-            let backend = json!({ "name": "three", "port": 80, "filters": [filter] });
-            json!([backend, backend])
-        }
-        _ => json!([{ "name": choose(random, &SERVICES), "port": 80 }]),
-    }
-}
-
-fn backend_filter(random: &mut Rng) -> Value {
-    match random.bool() {
-        true => json!({
-            "type": "RequestHeaderModifier", "requestHeaderModifier": headers(random, "x-in"),
-        }),
-        false => json!({
-            "type": "ResponseHeaderModifier", "responseHeaderModifier": headers(random, "x-out"),
-        }),
-    }
+    let rules: Value = paths.into_iter().enumerate().map(rule).collect();
+    let spec = json!({ "parentRefs": [{ "name": "web" }], "hostnames": hostnames, "rules": rules });
+    object("HTTPRoute", name, &spec)
 }
 
 pub(crate) fn choose<'c>(random: &mut Rng, choices: &[&'c str]) -> &'c str {

@@ -1,16 +1,12 @@
 //! A controller of a test: it gives proxies what resources mean, over connections that both ends show certificates for.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_api::Diagnostic;
+use portcullis_e2e::files::model;
 use portcullis_fleet::authority::{Authority, Issued};
 use portcullis_fleet::identity;
-use portcullis_model::Model;
-use portcullis_resolve::{Engine, resolve};
-use portcullis_store::{Change, Report, Store};
 use portcullis_xds::native::NativeTranslator;
 use portcullis_xds::{Audience, Event, Peer, ResourceType, Server, Versions};
 use rustls::pki_types::pem::PemObject;
@@ -112,13 +108,4 @@ fn config(own: &Issued, authority: &Authority) -> Arc<ServerConfig> {
     let mut config = config.with_single_cert(chain, key).unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
     Arc::new(config)
-}
-
-fn model(resources: &str) -> Arc<Model> {
-    let loaded = portcullis_files::read(Path::new("all.yaml"), resources.as_bytes());
-    assert!(!loaded.diagnostics.iter().any(Diagnostic::is_error), "{:?}", loaded.diagnostics);
-    let mut store = Store::new();
-    let addresses = Report::DefaultAddresses([Ipv4Addr::LOCALHOST.into()].into());
-    store.apply(loaded.objects.into_iter().map(Change::Put).chain([Change::Report(addresses)]));
-    resolve(&store, &Engine::native_from_files()).model
 }

@@ -17,7 +17,6 @@ use crate::routes::matching::pattern_expression;
 pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 
 const PATH: &str = ":path";
-const CALL: &str = "application/grpc";
 
 /// What a route asks for.
 pub(super) struct Wanted {
@@ -40,8 +39,7 @@ impl Wanted {
         if !wanted.query_parameters.is_empty() {
             return None;
         }
-        let mut others = wanted.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
-        others.extend(wanted.grpc.as_ref().map(|_| is_call()));
+        let others = wanted.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
         Some(Wanted { place: place(wanted.path_specifier.as_ref()?)?, others })
     }
 
@@ -87,11 +85,6 @@ pub(super) fn is(path: &str) -> Predicate {
 pub(super) fn is_below(path: &str) -> Predicate {
     let [below, asked] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), below, asked])
-}
-
-/// A gRPC call, as Envoy tells them.
-fn is_call() -> Predicate {
-    one_of("content-type", [MatchPattern::Exact(CALL.to_owned()), MatchPattern::Prefix(format!("{CALL}+"))])
 }
 
 fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate {

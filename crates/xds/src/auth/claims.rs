@@ -1,0 +1,66 @@
+//! Headers that only a service may set: what a client sends under their names goes, whether or not the service answers with them.
+//!
+//! After the question nobody could tell whose a header is, so it goes before. Where the service is to see it, as it is with
+//! `Authorization` that is exchanged for another, it is kept aside for the question.
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
+    HeaderMutation as Mutation, header_mutation::Action,
+};
+use envoy_types::pb::envoy::config::core::v3::HeaderValue;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute, Mutations,
+};
+use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
+
+use super::Step;
+use super::question::FIXED;
+use crate::routes::formatted;
+use crate::values::any;
+
+/// Takes the claims out of a request.
+pub(super) fn before(auth: &ExternalAuth) -> Option<Step> {
+    let kept = shown(auth).flat_map(|name| {
+        [Action::Remove(aside(name)), Action::Append(formatted(&aside(name), &value_of(name)))]
+    });
+    mutation(kept.chain(claimed(auth).map(|name| Action::Remove(name.to_owned()))))
+}
+
+/// The claims that the service sees, as headers of the question.
+pub(super) fn of_question(auth: &ExternalAuth) -> Vec<HeaderValue> {
+    shown(auth).filter_map(|name| formatted(name, &value_of(&aside(name))).header).collect()
+}
+
+/// Takes away what was kept aside.
+pub(super) fn after(auth: &ExternalAuth) -> Option<Step> {
+    mutation(shown(auth).map(|name| Action::Remove(aside(name))))
+}
+
+fn claimed(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+    let listed = match &auth.protocol {
+        AuthProtocol::Http { response_headers, .. } => &response_headers[..],
+        AuthProtocol::Grpc => &[],
+    };
+    listed.iter().map(HeaderName::as_str).filter(|name| !FIXED.contains(name))
+}
+
+fn shown(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+    let is_allowed = |name: &str| auth.request_headers.iter().any(|allowed| allowed.as_str() == name);
+    claimed(auth).filter(move |name| *name == "authorization" || is_allowed(name))
+}
+
+fn aside(name: &str) -> String {
+    format!("x-portcullis-claimed-{name}")
+}
+
+fn value_of(name: &str) -> String {
+    format!("%REQ({name})%")
+}
+
+fn mutation(actions: impl Iterator<Item = Action>) -> Option<Step> {
+    let request_mutations: Vec<Mutation> = actions.map(|action| Mutation { action: Some(action) }).collect();
+    (!request_mutations.is_empty()).then(|| {
+        let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
+        let on = any(&HeaderMutationPerRoute { mutations });
+        Step { config: any(&HeaderMutation::default()), on, off: None }
+    })
+}
