@@ -30,7 +30,7 @@ use portcullis_api::ObjectKey;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use serde_json::Value;
 
-pub use arguments::{Ending, levels};
+pub use arguments::{Ending, levels, native_level};
 pub use manifest::{Manifest, Problem, Resource};
 pub use metadata::{CLASS_NAME, FLEET, GATEWAY_NAME, MANAGED_BY};
 pub use names::{digest, hashed, label_value, service_names};

@@ -28,8 +28,8 @@ pub struct AccessLog {
     pub conditions: Vec<Arc<str>>,
     /// The files that lines are appended to.
     pub files: Vec<Arc<str>>,
-    /// The services that it is sent to, which Envoys alone do.
-    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    /// The services that it is sent to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<LogService>,
 }
 

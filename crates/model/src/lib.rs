@@ -71,8 +71,8 @@ pub use tls::{
 pub use topology::{Hints, Locality, Selection};
 pub use trust::{CaBundle, CaError, CaSet};
 pub use tuning::{
-    FilterMove, FilterPlace, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler, Share, SpanNames,
-    Statistics, Tag, Tracer, Tracing, Tuning,
+    Exposition, FilterMove, FilterPlace, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
+    Share, SpanNames, Statistics, Tag, Tracer, Tracing, Tuning,
 };
 pub use upstream_scope::UpstreamScope;
 pub use upstream_tls::{SubjectName, Trust, UpstreamName, UpstreamTls};

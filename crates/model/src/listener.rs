@@ -49,19 +49,14 @@ pub struct Listener {
     pub route_order: RouteOrder,
     /// What is logged of its requests, connections and flows.
     pub access_logs: Arc<[AccessLog]>,
-    /// What Envoys alone do for it.
-    #[serde(skip_deserializing, skip_serializing_if = "is_usual")]
+    /// What a proxy does for it beside serving it.
+    #[serde(skip_serializing_if = "Tuning::is_usual")]
     pub tuning: Arc<Tuning>,
     /// The routes for requests that are attached to it, in no particular order. Those of the protocols below HTTP are
     /// with the protocol.
     pub routes: Vec<Arc<Route>>,
     /// The GRPCRoutes attached to it, in no particular order. gRPC calls try these first; nothing else does.
     pub grpc_routes: Vec<Arc<Route>>,
-}
-
-/// Whether nothing is to be told of a tuning.
-fn is_usual(tuning: &Arc<Tuning>) -> bool {
-    tuning.is_usual()
 }
 
 /// What decides between two matches under one hostname that both take a request.

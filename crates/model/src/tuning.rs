@@ -1,4 +1,4 @@
-//! What Envoys alone do for a listener, beside what every engine does.
+//! What a proxy does for a listener beside serving it.
 
 mod log_service;
 mod metric_sink;
@@ -6,20 +6,25 @@ mod tracing;
 
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 pub use log_service::{LogService, LogServiceKind};
 pub use metric_sink::MetricSink;
 pub use tracing::{Sampler, Share, SpanNames, Tag, Tracer, Tracing};
 
-/// What Envoys alone do for a listener. Listeners of one port are tuned alike.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
+use crate::{AccessLog, ClusterKey};
+
+/// What a proxy does for a listener beside serving it, as far as its engine can. Listeners of one port are tuned alike.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Tuning {
     /// Filters that are moved from their places, one after the other.
     pub filter_order: Vec<FilterMove>,
     /// What is counted beside what always is.
     pub statistics: Statistics,
+    /// How metrics are told to those who ask, where that is not simply as they are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exposition: Option<Exposition>,
     /// Services that metrics are sent to.
     pub metric_sinks: Vec<MetricSink>,
     /// What is traced.
@@ -34,10 +39,27 @@ impl Tuning {
     pub fn is_usual(&self) -> bool {
         *self == Tuning::default()
     }
+
+    /// The clusters that its telemetry, and these logs, are sent to.
+    pub fn collectors<'t>(&'t self, logs: &'t [AccessLog]) -> impl Iterator<Item = &'t ClusterKey> {
+        let logs = logs.iter().flat_map(|log| &log.services).map(|service| &service.cluster);
+        let metrics = self.metric_sinks.iter().map(|sink| &sink.cluster);
+        logs.chain(metrics).chain(self.tracing.iter().map(|tracing| &tracing.collector))
+    }
+}
+
+/// How metrics are told to Prometheus.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Exposition {
+    /// Not at all.
+    Hidden,
+    /// Compressed by gzip for those who take it, from so many bytes on.
+    Gzip(u64),
 }
 
 /// A filter and its new place. A move that names a filter which is not there has no effect.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMove {
     /// The filter, by Envoy's name for its kind.
@@ -47,7 +69,7 @@ pub struct FilterMove {
 }
 
 /// A place among filters.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FilterPlace {
     /// Right before the first of this kind.
@@ -57,7 +79,7 @@ pub enum FilterPlace {
 }
 
 /// What is counted beside what always is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Statistics {
     /// Requests by virtual host.
@@ -71,7 +93,7 @@ pub struct Statistics {
 }
 
 /// What a request's `x-request-id` has to do with traces.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestIdUse {
     /// It is changed to say whether the request is traced.

@@ -60,6 +60,10 @@ fn draining(proxy: &Arc<ProxyHandle>, drain: Drain) -> oneshot::Receiver<bool> {
     tracing::info!(connections = proxy.open_connections(), "draining; a second signal ends at once");
     let (done, drained) = oneshot::channel();
     let proxy = Arc::clone(proxy);
-    std::thread::spawn(move || done.send(proxy.drain(drain)));
+    std::thread::spawn(move || {
+        let clean = proxy.drain(drain);
+        drop(proxy); // who lets go of it last waits for what its workers have left to tell, and nobody waits for this thread
+        done.send(clean)
+    });
     drained
 }

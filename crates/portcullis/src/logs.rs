@@ -1,8 +1,9 @@
 //! Portcullis's own log, on standard error.
 
 use clap::{Args, ValueEnum};
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use crate::exit::Failure;
 use crate::render::Paint;
@@ -10,9 +11,9 @@ use crate::render::Paint;
 /// What is logged and how.
 #[derive(Args, Debug)]
 pub(crate) struct LogOptions {
-    /// What to log: error, warn, info, debug or trace, also per part (info,portcullis_proxy=debug)
-    #[arg(long, value_name = "FILTER", default_value = "info")]
-    log: String,
+    /// What to log: error, warn, info, debug or trace, also per part (info,portcullis_proxy=debug; default: info)
+    #[arg(long, value_name = "FILTER")]
+    log: Option<String>,
     /// How to write the log
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
@@ -27,20 +28,34 @@ enum LogFormat {
     Json,
 }
 
+/// The level of the log, while no option names one.
+pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
+
 impl LogOptions {
     /// Begins logging. To be called once.
-    pub(crate) fn start(&self) -> Result<(), Failure> {
-        let filter = filter(&self.log).map_err(|error| {
-            Failure::usage(format!("--log {}: {error}", self.log))
+    pub(crate) fn start(&self) -> Result<Level, Failure> {
+        let wanted = self.log.as_deref().unwrap_or("info");
+        let filter = filter(wanted).map_err(|error| {
+            Failure::usage(format!("--log {wanted}: {error}"))
                 .hint("for example --log info,portcullis_proxy=debug")
         })?;
-        let log =
-            tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_target(false);
+        let (filter, level) = reload::Layer::new(filter);
+        let log = Registry::default().with(filter);
+        let lines = fmt::layer().with_writer(std::io::stderr).with_target(false);
         match self.log_format {
-            LogFormat::Text => log.with_ansi(Paint::stderr() != Paint::PLAIN).init(),
-            LogFormat::Json => log.json().flatten_event(true).init(),
+            LogFormat::Text => log.with(lines.with_ansi(Paint::stderr() != Paint::PLAIN)).init(),
+            LogFormat::Json => log.with(lines.json().flatten_event(true)).init(),
         }
-        Ok(())
+        Ok(Level(self.log.is_none().then_some(level)))
+    }
+}
+
+impl Level {
+    /// Logs from this level on, if it is one.
+    pub(crate) fn set(self, level: Option<&str>) {
+        if let (Some(handle), Some(Ok(filter))) = (self.0, level.map(filter)) {
+            let _ = handle.reload(filter); // fails only when the log is no more
+        }
     }
 }
 

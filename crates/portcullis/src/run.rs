@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_files::{Loaded, Watcher};
+use portcullis_fleet::cluster::native_level;
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, Report};
 use portcullis_resolve::{Engine, process_settings};
 use portcullis_store::{self as store, Change, Store};
@@ -22,6 +23,7 @@ use crate::address::default_addresses;
 use crate::control::{Control, DataPlane, StandIns};
 use crate::data_plane;
 use crate::exit::{Failure, Outcome};
+use crate::logs::Level;
 use crate::output;
 use crate::render::{Paint, diagnostics_text, tally};
 use crate::service_manager;
@@ -41,15 +43,15 @@ fn store(loaded: &Loaded) -> Store {
 
 impl Run {
     pub(crate) fn run(&self) -> Result<Outcome, Failure> {
-        self.logs.start()?;
+        let level = self.logs.start()?;
         let runtime = signals::runtime()?;
         match &self.envoy.envoy {
             Some(program) => runtime.block_on(self.serve_with_envoy(program)),
-            None => runtime.block_on(self.serve()),
+            None => runtime.block_on(self.serve(level)),
         }
     }
 
-    async fn serve(&self) -> Result<Outcome, Failure> {
+    async fn serve(&self, level: Level) -> Result<Outcome, Failure> {
         let mut options = self.proxy()?;
         let offset = options.port_offset;
         let (loaded, watcher) = self.load()?;
@@ -57,6 +59,7 @@ impl Run {
             return refuse(&loaded.diagnostics);
         }
         let settings = process_settings(&store(&loaded), &Engine::native_from_files());
+        level.set(native_level(settings.as_deref()));
         options.workers = self.data_plane.workers(settings.as_deref()).unwrap_or(options.workers);
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;

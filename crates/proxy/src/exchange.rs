@@ -5,8 +5,10 @@
 //! [`mirror`] (copies), [`answer`] (what the proxy says itself).
 
 mod answer;
+mod asked;
 mod attempts;
 mod auth;
+mod call;
 mod deadlines;
 mod endpoint;
 mod forward;
@@ -25,6 +27,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Method, ResponseHead};
 
+pub(crate) use call::call;
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
@@ -157,7 +160,7 @@ async fn attempt<D: Downstream>(
 ) -> Result<Ended, Failed> {
     identity::settle(around, &mut scratch.request, record);
     if let Some(logs) = around.served.and_then(|served| served.logs.as_ref()) {
-        record.seen = Some(Box::new(Seen::of(logs, &scratch.request, around.client)));
+        record.seen = Some(Box::new(Seen::of(logs, &scratch.request, around.client, around.worker)));
     }
     if let Some(served) = around.served.filter(|served| !served.preroutings.is_empty())
         && !Box::pin(prerouting::run(around, served, scratch, down, record)).await?

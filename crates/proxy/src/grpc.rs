@@ -1,4 +1,12 @@
-//! What gRPC clients are told where others get a status of HTTP.
+//! gRPC as the proxy itself speaks it: what clients are told where others get a status of HTTP, and calls of its own.
+
+use bytes::Bytes;
+use portcullis_http1::{
+    Fields, HeadError, HeadLimits, Known, PseudoFields, RequestHead, ResponseHead, Version,
+};
+
+/// The length of what stands before each message: a flag and the message's length.
+const PREFIX: usize = 5;
 
 /// The statuses of HTTP and of gRPC with which a gRPC call is answered that any other request would get this status
 /// for, an error.
@@ -26,4 +34,39 @@ pub const fn grpc_answer(status: u16) -> (u16, u8) {
         429 | 500 | 502 | 503 => (200, UNAVAILABLE),
         _ => (200, UNKNOWN),
     }
+}
+
+/// The head of a call, with this metadata.
+pub(crate) fn call<'m>(
+    authority: &str,
+    path: &str,
+    metadata: impl IntoIterator<Item = (&'m str, &'m str)>,
+) -> Result<RequestHead, HeadError> {
+    let (authority, path) = (Some(authority.as_bytes()), Some(path.as_bytes()));
+    let mut head = RequestHead::new();
+    head.start_multiplexed(
+        Version::Http2,
+        PseudoFields { method: b"POST", scheme: Some(b"http"), authority, path },
+    )?;
+    head.fields.push_known(Known::ContentType, b"application/grpc");
+    head.fields.push_known(Known::Te, b"trailers");
+    metadata.into_iter().for_each(|(name, value)| head.fields.push(name.as_bytes(), value.as_bytes()));
+    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
+    Ok(head)
+}
+
+/// The body of a call with one message, which is not compressed.
+pub(crate) fn framed(message: &impl prost::Message) -> Bytes {
+    let message = message.encode_to_vec();
+    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    [&[0][..], &length, &message].concat().into()
+}
+
+/// The one message of an answer; none if the call has failed.
+pub(crate) fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Option<&'b [u8]> {
+    let status =
+        [&head.fields, trailers].into_iter().find_map(|fields| fields.known_value(Known::GrpcStatus));
+    let ([0, length @ ..], message) = body.split_first_chunk::<PREFIX>()? else { return None };
+    let is_whole = u32::from_be_bytes(*length) as usize == message.len();
+    (head.status() == 200 && status == Some(b"0") && is_whole).then_some(message)
 }

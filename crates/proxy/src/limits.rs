@@ -292,6 +292,11 @@ limits! {
          request.";
     mirror_timeout: Duration = Duration::from_secs(15), "mirror-timeout",
         "Answering a copy, once it was taken. Nobody waits for the answer; bounds what a mirror that hangs holds.";
+    telemetry_batches: usize = 64, "telemetry-batches",
+        "Batches of log records, spans and metrics on their way to collectors, a worker, of about 256 KiB at most; more are \
+         lost, and counted. Bounds what a slow collector holds.";
+    telemetry_timeout: Duration = Duration::from_secs(10), "telemetry-timeout",
+        "Telling a collector of one batch, connecting included; then it is lost. As long as OpenTelemetry's own exporters wait.";
     auth_timeout: Duration = Duration::from_secs(10), "auth-timeout",
         "Asking a service whether a request may pass, connecting included; then 504. Longer than such services take, and \
          short enough to tell a client that still waits.";

@@ -12,17 +12,19 @@ use portcullis_model::BindAddress;
 use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use build::Builder;
+pub(crate) use clusters::Clusters;
 pub(crate) use prerouting::{Prerouting, Preroutings};
 pub(crate) use rule::CompiledRule;
 
 use crate::l4::L4Port;
-use crate::telemetry::PortLogs;
+use crate::telemetry::{PortLogs, Sinks};
 use crate::tls::TlsPort;
 
 /// Everything that the workers serve.
 #[derive(Default)]
 pub(crate) struct Config {
     pub(crate) ports: HashMap<BindAddress, Arc<ServedPort>, foldhash::fast::RandomState>,
+    pub(crate) sinks: Sinks,
 }
 
 /// What is served at one address and port.

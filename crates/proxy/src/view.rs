@@ -8,6 +8,7 @@ use portcullis_model::BindAddress;
 
 use crate::shared::Shared;
 use crate::tables::{Config, ServedPort};
+use crate::telemetry::Sinks;
 
 /// What a worker serves. Requests hold their version; nothing else holds an old one.
 #[derive(Default)]
@@ -33,6 +34,10 @@ impl View {
 }
 
 impl Version {
+    pub(crate) fn sinks(&self) -> &Sinks {
+        &self.config.sinks
+    }
+
     /// What is served at an address; none if it is not, or no longer, in the configuration.
     pub(crate) fn port(&self, address: &BindAddress) -> Option<&Arc<ServedPort>> {
         self.config.ports.get(address)

@@ -21,7 +21,7 @@ use crate::listen::{OpenPort, accept};
 use crate::quic;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, Shared};
-use crate::telemetry::WorkerMetrics;
+use crate::telemetry::{Outbox, WorkerMetrics, export};
 use crate::timer::{Timer, Wheel};
 use crate::upstream::{Cluster, Forbidden, Pools};
 use crate::view::{Version, View};
@@ -41,6 +41,8 @@ pub(crate) struct Worker {
     pub(crate) copies: Rc<Budget>,
     /// Copies of requests on their way.
     pub(crate) mirrored: Rc<Places>,
+    /// Telemetry on its way to collectors.
+    pub(crate) outbox: Outbox,
     /// Told of every new configuration.
     pub(crate) refreshed: Notify,
     view: View,
@@ -108,10 +110,17 @@ impl Drop for WorkerHandle {
     }
 }
 
-async fn run(index: usize, shared: Arc<Shared>, mut commands: mpsc::UnboundedReceiver<Command>) {
+async fn run(index: usize, shared: Arc<Shared>, commands: mpsc::UnboundedReceiver<Command>) {
     let worker = Rc::new(Worker::new(index, shared));
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(sweep(Rc::clone(&worker)));
+    let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
+    obey(Rc::clone(&worker), commands).await;
+    worker.outbox.close();
+    let _ = exporting.await; // it ends by itself and has nothing to say
+}
+
+async fn obey(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<Command>) {
     let mut closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     let mut quic_closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
     while let Some(command) = commands.recv().await {
@@ -212,6 +221,7 @@ impl Worker {
             mirrored: Places::new(shared.options.limits.mirror_requests),
             copies,
             pools: Pools::new(&shared.options.limits, forbidden, &shared.options.clock),
+            outbox: Outbox::default(),
             refreshed: Notify::new(),
             view: View::default(),
             wheel: Wheel::new(),

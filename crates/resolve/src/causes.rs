@@ -189,11 +189,14 @@ causes! {
         "the engine refuses what the object comes to, and serves without it or on what it had",
         "the engine's words tell what it refuses; it is tried again when the object changes";
     PROXY_OPERATOR = "PC0361" Warning "",
-        "a format of an access log has an operator that this engine does not know, and writes as absent",
+        "a format of an access log or span has an operator that this engine does not know, and writes as absent",
         "leave the operator out, or serve with Envoy";
     PROXY_BACKEND = "PC0362" Warning "",
         "a backend that the EnvoyProxy sends telemetry to cannot be used, so that nothing is sent there",
         "create the backend, correct the reference, or permit it by a ReferenceGrant";
+    PROXY_FORMAT = "PC0363" Warning "",
+        "the EnvoyProxy asks for telemetry in a format that this engine lacks",
+        "use OpenTelemetry for traces and Gzip for metrics, or serve with Envoy";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent has the section name and port that the route names",

@@ -74,6 +74,9 @@ pub struct Capabilities {
     pub log_subjects: BTreeSet<LogSubject>,
     /// Whether access logs have the operators that Envoy alone knows.
     pub envoy_log_operators: bool,
+    /// Whether telemetry is told in other ways than OpenTelemetry's protocol and gzip: to Zipkin and Datadog, by Brotli and
+    /// Zstandard.
+    pub every_telemetry_format: bool,
     /// What tells whether a bootstrap may be changed like that, where bootstraps may be changed.
     pub bootstrap: Option<BootstrapJudge>,
     /// What becomes of each field of an EnvoyProxy, by path below `spec`.
@@ -170,6 +173,7 @@ impl Capabilities {
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
+            every_telemetry_format: false,
             bootstrap: None,
             envoy_proxy: envoy_proxy::native(),
         }
@@ -184,6 +188,7 @@ impl Capabilities {
         envoy.endpoint_names = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
+        envoy.every_telemetry_format = true;
         envoy.envoy_proxy = envoy_proxy::envoy();
         envoy
     }

@@ -15,6 +15,8 @@ tests:
   options: crates/portcullis/src/data_plane/options.rs
   process: testing/e2e/tests/envoy_process.rs
   telemetry: testing/e2e/tests/envoy_telemetry.rs
+  open telemetry: testing/e2e/tests/open_telemetry.rs
+  log: testing/e2e/tests/log.rs
 rows:
 - fields: [backendTLS.clientCertificateRef]
   native: "cases: backendTLS.clientCertificateRef is what a Gateway shows that names no certificate for backends itself"
@@ -56,7 +58,8 @@ rows:
   envoy: "cases: ipFamily chooses among the addresses of a Gateway that names none; those that it names stay"
   envoy fleets: "fleets: what a Service is"
 - fields: [logging.level]
-  native: PC0354
+  native: "log: the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one"
+  controller: PC0354
   native fleets: "fleets: a drain is never longer than it may be"
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
   envoy fleets: "fleets: what a Deployment is"
@@ -149,9 +152,12 @@ rows:
 - fields: ["telemetry.accessLog.settings[].matches"]
   native: PC0352
   envoy: "access logs: envoy_writes_what_is_chosen"
-- fields: ["telemetry.accessLog.settings[].sinks[].als", "telemetry.accessLog.settings[].sinks[].openTelemetry"]
+- fields: ["telemetry.accessLog.settings[].sinks[].als"]
   native: PC0352
   envoy: &sent "telemetry: access_logs_are_sent_to_services"
+- fields: ["telemetry.accessLog.settings[].sinks[].openTelemetry"]
+  native: &records "open telemetry: access_logs_are_sent_as_records"
+  envoy: *records
 - fields:
   - telemetry.accessLog.settings[].sinks[].als.backendRef
   - telemetry.accessLog.settings[].sinks[].openTelemetry.backendRef
@@ -171,26 +177,27 @@ rows:
   native: PC0352
   envoy: PC0352
 - fields: [telemetry.metrics.sinks]
-  native: PC0352
-  envoy: "telemetry: metrics_are_sent_to_open_telemetry"
+  native: "open telemetry: metrics_are_sent_as_totals_or_as_differences"
+  envoy: "open telemetry: metrics_are_sent_as_totals_or_as_differences"
 - fields: ["telemetry.metrics.sinks[].openTelemetry.backendRefs[].weight"]
-  native: PC0352 above
+  native: "tuning: metrics go to the first backend of each sink that can be used"
   envoy: "tuning: metrics go to the first backend of each sink that can be used"
-- fields: ["telemetry.metrics.sinks[].openTelemetry.backendRefs[].fallback"]
+- fields: ["telemetry.accessLog.settings[].sinks[].als.backendRefs[].weight"]
   native: PC0352 above
-  envoy: PC0352
-- fields:
-  - telemetry.accessLog.settings[].sinks[].als.backendRefs[].weight
-  - telemetry.accessLog.settings[].sinks[].openTelemetry.backendRefs[].weight
-  native: PC0352 above
-  envoy: "tuning: of the backends of a service for telemetry one alone is used, whatever their shares, and none stands in for another"
+  envoy: &first "tuning: of the backends of a service for telemetry one alone is used, whatever their shares, and none stands in for another"
+- fields: ["telemetry.accessLog.settings[].sinks[].openTelemetry.backendRefs[].weight"]
+  native: *first
+  envoy: *first
 - fields: ["telemetry.tracing.provider.backendRefs[].weight"]
-  native: PC0352 above
+  native: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
   envoy: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
 - fields:
-  - telemetry.accessLog.settings[].sinks[].als.backendRefs[].fallback
   - telemetry.accessLog.settings[].sinks[].openTelemetry.backendRefs[].fallback
+  - telemetry.metrics.sinks[].openTelemetry.backendRefs[].fallback
   - telemetry.tracing.provider.backendRefs[].fallback
+  native: PC0352
+  envoy: PC0352
+- fields: ["telemetry.accessLog.settings[].sinks[].als.backendRefs[].fallback"]
   native: PC0352 above
   envoy: PC0352
 - fields: ["telemetry.accessLog.settings[].sinks[].als.http"]
@@ -212,25 +219,28 @@ rows:
   native: PC0352
   envoy: "telemetry: metrics_are_those_that_are_chosen"
 - fields: [telemetry.metrics.prometheus]
-  native: PC0352
+  native: "telemetry: metrics_are_told_as_is_said"
+  envoy: "telemetry: metrics_are_told_as_is_said"
+- fields: [telemetry.metrics.prometheus.compression.brotli, telemetry.metrics.prometheus.compression.zstd]
+  native: &lacking "tuning: formats of telemetry that Envoy alone has are named"
   envoy: "telemetry: metrics_are_told_as_is_said"
 - fields: [telemetry.requestID]
   native: PC0352
   envoy: "telemetry: identifiers_say_and_decide_whether_requests_are_traced"
 - fields: [telemetry.tracing.provider, telemetry.tracing.customTags, telemetry.tracing.spanName, telemetry.tracing.tags]
-  native: PC0352
-  envoy: "telemetry: spans_go_to_open_telemetry"
+  native: "open telemetry: spans_tell_what_is_asked_for"
+  envoy: "open telemetry: spans_tell_what_is_asked_for"
 - fields: [telemetry.tracing.provider.zipkin]
-  native: PC0352 above
+  native: *lacking
   envoy: "telemetry: spans_go_to_zipkin"
 - fields: [telemetry.tracing.samplingRate]
-  native: PC0352
-  envoy: "telemetry: requests_are_traced_by_their_shares"
+  native: "open telemetry: requests_are_traced_by_their_shares"
+  envoy: "open telemetry: requests_are_traced_by_their_shares"
 - fields: [telemetry.tracing.clientSamplingFraction, telemetry.tracing.samplingFraction, telemetry.tracing.overallSamplingFraction]
-  native: PC0352
+  native: "tuning: shares are those of requests without a decision, of those that ask for it, and of all together"
   envoy: "tuning: shares are those of requests without a decision, of those that ask for it, and of all together"
 - fields: [telemetry.tracing.provider.openTelemetry.sampler]
-  native: PC0352 above
+  native: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
   envoy: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
 # What the objects of `testing/referee/objects` do not have.
 samples:

@@ -14,6 +14,7 @@ pub mod backend;
 pub mod certificates;
 pub mod collector;
 pub mod files;
+pub mod governed;
 pub mod http;
 pub mod manifests;
 pub mod ports;

@@ -8,79 +8,15 @@
 )]
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
+use portcullis_e2e::governed::{self, Governed, tracing};
 use portcullis_e2e::program::output;
-use portcullis_e2e::{Collector, Portcullis, http, ports};
-use tempfile::TempDir;
+use portcullis_e2e::{Collector, http};
 
-/// A Gateway that an EnvoyProxy governs, with `app` behind it: requests reach it but those for `/shop.Refused`.
-const RESOURCES: &str = include_str!("envoy_telemetry/resources.yaml");
-
-/// An Envoy that serves it.
-struct World {
-    running: Portcullis,
-    address: SocketAddr,
-    /// The files that it is served from.
-    folder: TempDir,
-}
-
-impl World {
-    /// With an EnvoyProxy of these settings, and other objects beside. Nothing where no Envoy can be had.
-    fn of(settings: &str, others: &str) -> Option<World> {
-        let envoy = portcullis_envoy::for_test()?;
-        let folder = tempfile::tempdir().unwrap();
-        let port = ports::free();
-        let file = folder.path().join("all.yaml");
-        let resources = RESOURCES.replace("SETTINGS", settings).replace("LISTENED_AT", &port.to_string());
-        fs::write(&file, resources + others).unwrap();
-        let running = Portcullis::run(&file, ["--echo", "--envoy", envoy.to_str().unwrap()]);
-        Some(World { running, address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), folder })
-    }
-
-    fn asked(&self, path: &str, headers: &str) -> http::Answer {
-        let mut connection = http::Connection::open(self.address).unwrap();
-        connection.send(format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n").as_bytes()).unwrap();
-        connection.receive("GET").unwrap()
-    }
-
-    /// Requests, as many as make an Envoy tell of them at once.
-    fn ask_often(&self, path: &str, headers: &str) {
-        for _ in 0..10 {
-            assert_eq!(self.asked(path, headers).status, 200);
-        }
-    }
-
-    fn metrics(&self) -> String {
-        self.running.admin_get("/metrics").unwrap().text()
-    }
-
-    /// What an Envoy gets of it.
-    fn shown(&self, form: &str) -> String {
-        let shown = output(["translate", "--to", form, self.folder.path().to_str().unwrap()]);
-        assert!(shown.status.success(), "{shown:?}");
-        String::from_utf8(shown.stdout).unwrap()
-    }
-
-    /// Metrics once a line of theirs is there: workers tell what they count a little later.
-    fn metrics_with(&self, wanted: &str) -> String {
-        let end = Instant::now() + Duration::from_secs(30);
-        loop {
-            let metrics = self.metrics();
-            if metrics.contains(wanted) {
-                return metrics;
-            }
-            assert!(Instant::now() < end, "{wanted} is not in {metrics}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    }
-}
-
-/// What an EnvoyProxy says of traces that go to a collector.
-fn tracing(provider: &str, rest: &str) -> String {
-    let backend = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
-    format!("{{telemetry: {{tracing: {{provider: {{{backend}, {provider}}}, {rest}}}}}}}")
+/// Nothing where no Envoy can be had.
+fn by_envoy(settings: &str, others: &str) -> Option<Governed> {
+    Some(Governed::by(Some(&portcullis_envoy::for_test()?), settings, others))
 }
 
 /// Calls that a service refuses are counted by service and method only where counting comes before asking.
@@ -91,7 +27,7 @@ fn filters_are_where_they_are_moved() {
     let refused = "envoy_grpc_bridge_service=\"shop_Refused\"";
     for (settings, is_counted) in [(format!("{{{counts}}}"), false), (format!("{{{counts}, {moved}}}"), true)]
     {
-        let Some(world) = World::of(&settings, "") else { return };
+        let Some(world) = by_envoy(&settings, "") else { return };
         let call = "Content-Type: application/grpc\r\n";
         assert_eq!(world.asked("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
         let metrics = world.metrics_with("envoy_cluster_ext_authz_error{");
@@ -108,7 +44,7 @@ fn statistics_are_those_that_are_asked_for() {
         ("enableRequestResponseSizesStats", "envoy_cluster_upstream_rq_headers_size"),
     ];
     for (chosen, _) in kinds {
-        let Some(world) = World::of(&format!("{{telemetry: {{metrics: {{{chosen}: true}}}}}}"), "") else {
+        let Some(world) = by_envoy(&format!("{{telemetry: {{metrics: {{{chosen}: true}}}}}}"), "") else {
             return;
         };
         assert_eq!(world.asked("/x", "").status, 200);
@@ -127,7 +63,7 @@ fn statistics_are_those_that_are_asked_for() {
 fn metrics_are_those_that_are_chosen() {
     let settings = "{telemetry: {metrics: {matches: [{type: Prefix, value: http.http.}, {type: RegularExpression, \
                     value: \"server\\\\.(live|state)\"}]}}}";
-    let Some(world) = World::of(settings, "") else { return };
+    let Some(world) = by_envoy(settings, "") else { return };
     assert_eq!(world.asked("/x", "").status, 200);
     let metrics = world.metrics_with("envoy_http_downstream_rq_total{");
     for (metric, is_kept) in [
@@ -140,70 +76,33 @@ fn metrics_are_those_that_are_chosen() {
     }
 }
 
-/// Metrics are compressed for those who take it, and told to nobody where they are disabled. Health is told anyway.
+/// Metrics are compressed for those who take it, and told to nobody where they are disabled. Health is told anyway. Our own
+/// data plane does the same, with gzip.
 #[test]
 fn metrics_are_told_as_is_said() {
-    for (kind, coding) in
-        [("Gzip, gzip: {}", "gzip"), ("Brotli, brotli: {}", "br"), ("Zstd, zstd: {}", "zstd")]
-    {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (ours, envoy) = (None, Some(&*envoy));
+    for (engine, kind, coding) in [
+        (ours, "Gzip, gzip: {}", "gzip"),
+        (envoy, "Gzip, gzip: {}", "gzip"),
+        (envoy, "Brotli, brotli: {}", "br"),
+        (envoy, "Zstd, zstd: {}", "zstd"),
+    ] {
         let settings = format!(
             "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"
         );
-        let Some(world) = World::of(&settings, "") else { return };
-        let mut connection = http::Connection::open(world.running.admin).unwrap();
-        let request = format!("GET /metrics HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: {coding}\r\n\r\n");
-        connection.send(request.as_bytes()).unwrap();
-        assert_eq!(connection.receive("GET").unwrap().header("content-encoding"), Some(coding));
-        assert!(world.metrics().contains("envoy_server_live"));
+        let world = Governed::by(engine, &settings, "");
+        let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
+        let url = format!("http://{}/metrics", world.running.admin);
+        let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
+        let told = String::from_utf8(curl.unwrap().stdout).unwrap();
+        assert!(told.contains(&format!("content-encoding: {coding}\r\n")) && told.contains(metric), "{told}");
+        assert!(world.metrics().contains(metric));
     }
-    let Some(world) = World::of("{telemetry: {metrics: {prometheus: {disable: true}}}}", "") else { return };
-    let status = |path| world.running.admin_get(path).unwrap().status;
-    assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
-}
-
-/// Metrics are sent to a service by OpenTelemetry's protocol, from the start on, wherever discovery says that it is.
-#[test]
-fn metrics_are_sent_to_open_telemetry() {
-    let collector = Collector::grpc();
-    let backend = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
-    let settings = format!(
-        "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{backend}, headers: [{{name: X-Key, value: \
-         k1}}], resourceAttributes: {{region: north}}, reportCountersAsDeltas: true, reportHistogramsAsDeltas: true}}}}]}}}}}}"
-    );
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
-    assert_eq!(world.asked("/x", "").status, 200);
-    let told = collector.until(|told| told.says("downstream_rq_total"));
-    let told = told.last().unwrap();
-    assert_eq!(told.path, "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export");
-    assert!(told.headers.contains("x-key: k1\n"), "{}", told.headers);
-    assert!(told.says("region") && told.says("north"), "{}", String::from_utf8_lossy(&told.body));
-    let bootstrap = world.shown("bootstrap");
-    for option in ["report_counters_as_deltas: true", "report_histograms_as_deltas: true"] {
-        assert!(bootstrap.contains(option), "{bootstrap}");
-    }
-}
-
-/// By OpenTelemetry's protocol a collector gets spans with their names, tags and attributes.
-#[test]
-fn spans_go_to_open_telemetry() {
-    let collector = Collector::grpc();
-    let settings = tracing(
-        "type: OpenTelemetry, serviceName: shop, openTelemetry: {headers: [{name: X-Key, value: k1}], \
-         resourceAttributes: {region: north, zone: n1}, sampler: {type: ParentBasedAlwaysOn}}",
-        "tags: {asked: \"for %REQ(:PATH)%\"}, spanName: {client: \"served %REQ(:METHOD)%\", server: \"tried once\"}, \
-         customTags: {place: {type: Literal, literal: {value: here}}, \
-                      who: {type: RequestHeader, requestHeader: {name: X-Who}}, \
-                      none: {type: RequestHeader, requestHeader: {name: X-None, defaultValue: nobody}}, \
-                      home: {type: Environment, environment: {name: NO_SUCH_VARIABLE, defaultValue: homeless}}}",
-    );
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
-    world.ask_often("/x", "X-Who: somebody\r\n");
-    let told = collector.until(|told| told.says("served GET") && told.says("tried once"));
-    let told = told.last().unwrap();
-    assert_eq!(told.path, "/opentelemetry.proto.collector.trace.v1.TraceService/Export");
-    assert!(told.headers.contains("x-key: k1\n"), "{}", told.headers);
-    for text in ["shop", "region", "north", "zone", "for /x", "here", "somebody", "nobody", "homeless"] {
-        assert!(told.says(text), "{text} is not in {}", String::from_utf8_lossy(&told.body));
+    for engine in [ours, envoy] {
+        let world = Governed::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
+        let status = |path| world.running.admin_get(path).unwrap().status;
+        assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
     }
 }
 
@@ -213,7 +112,7 @@ fn spans_go_to_zipkin() {
     let collector = Collector::http();
     let settings =
         tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
     world.ask_often("/x", "");
     let told = collector.until(|told| told.path == "/api/v2/spans" && told.says("\"SERVER\""));
     let spans: serde_json::Value = serde_json::from_slice(&told.last().unwrap().body).unwrap();
@@ -226,26 +125,10 @@ fn spans_go_to_zipkin() {
 fn spans_go_to_datadog() {
     let collector = Collector::http();
     let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
     world.ask_often("/x", "");
     let told = collector.until(|told| told.path.ends_with("/traces") && told.says("for /x"));
     assert!(told.last().unwrap().says("shop"));
-}
-
-/// A share of nothing is not traced, but for those who ask for it themselves, if they may.
-#[test]
-fn requests_are_traced_by_their_shares() {
-    let collector = Collector::grpc();
-    let settings = tracing(
-        "type: OpenTelemetry",
-        "samplingRate: 0, clientSamplingFraction: {numerator: 100}, tags: {asked: \"for %REQ(:PATH)%\"}",
-    );
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
-    world.ask_often("/x/plain", "");
-    world.ask_often("/x/forced", "X-Client-Trace-Id: t\r\n");
-    let told = collector.until(|told| told.says("for /x/forced"));
-    assert!(told.iter().all(|told| !told.says("for /x/plain")));
-    assert!(told.last().unwrap().says("web.default"), "the Gateway is the service, unless it is named");
 }
 
 /// What an Envoy gets of it can be shown.
@@ -264,7 +147,7 @@ fn what_is_asked_of_an_envoy_can_be_shown() {
          [\"true\"], sinks: [{{type: ALS, als: {{type: HTTP, {backend}, http: {{responseHeaders: [x-told], responseTrailers: [x-sum]}}}}}}, {{type: OpenTelemetry, openTelemetry: {{{backend}}}}}]}}]}}, "
     );
     let settings = traced.replace("{telemetry: {", &more);
-    let resources = RESOURCES.replace("SETTINGS", &settings).replace("LISTENED_AT", "8080");
+    let resources = governed::resources(&settings, 8080);
     fs::write(&file, resources + &collector.backend("collector")).unwrap();
     let shown = output(["translate", "--to", "xds", file.to_str().unwrap()]);
     let text = String::from_utf8_lossy(&shown.stdout).into_owned();
@@ -286,7 +169,7 @@ fn what_is_asked_of_an_envoy_can_be_shown() {
 /// While nobody can be told, requests are served.
 #[test]
 fn a_collector_that_is_not_there_breaks_nothing() {
-    let Some(world) = World::of(&tracing("type: OpenTelemetry", ""), "") else { return };
+    let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
     world.ask_often("/x", "");
 }
 
@@ -311,7 +194,7 @@ fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Ans
     let collector = Collector::grpc();
     let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");
     let settings = tracing("type: OpenTelemetry", shares).replace("{telemetry: {", &identified);
-    let world = World::of(&settings, &collector.backend("collector"))?;
+    let world = by_envoy(&settings, &collector.backend("collector"))?;
     world.ask_often("/x", "");
     if let Some(text) = told {
         let _ = collector.until(|told| told.says(text));
@@ -333,7 +216,7 @@ fn access_logs_are_sent_to_services() {
              sinks: [{{type: OpenTelemetry, openTelemetry: {{{backend}, headers: [{{name: x-key, value: k1}}], \
              resourceAttributes: {{region: north}}}}}}]}}]}}}}}}"
     );
-    let Some(world) = World::of(&settings, &collector.backend("collector")) else { return };
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
     assert_eq!(world.asked("/x", "X-Who: somebody\r\n").status, 200);
     assert_eq!(world.asked("/none", "X-Who: stranger\r\n").status, 404);
     let of_envoy = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";

@@ -15,7 +15,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use portcullis_e2e::files::replace;
-use portcullis_e2e::{manifests, ports, program};
+use portcullis_e2e::{governed, manifests, ports, program};
 
 /// A running program and the lines of its log, without their times.
 struct Logged {
@@ -149,4 +149,18 @@ fn options_for_the_proxy_protocol_that_are_probably_not_meant_are_named() {
         &format!("INFO listening local=127.0.0.1:{port} transport=tcp"),
         &format!("WARN --proxy-protocol {other}: no listener has this port"),
     ]);
+}
+
+#[test]
+fn the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one() {
+    for (options, has_info) in [(&[][..], false), (&["--log", "info"], true)] {
+        let folder = tempfile::tempdir().unwrap();
+        let resources = governed::resources("{logging: {level: {default: warn}}}", ports::free());
+        fs::write(folder.path().join("all.yaml"), resources).unwrap();
+        // That no listener has this port is the last thing to be said at the start.
+        let log = Logged::run(folder.path(), &[options, &["--proxy-protocol", "1"]].concat());
+        let lines: Vec<String> =
+            log.lines.iter().take_while(|line| !line.contains("no listener has")).collect();
+        assert_eq!(lines.iter().any(|line| line.starts_with("INFO")), has_info, "{lines:?}");
+    }
 }

@@ -92,13 +92,17 @@ pub(super) fn native(fleet: &Fleet, native: &Native) -> Vec<String> {
     if let Some(threads) = settings.and_then(|settings| settings.concurrency) {
         say("--workers", threads.to_string());
     }
-    let logging = settings.and_then(|settings| settings.logging.as_ref());
-    // The components that may have levels of their own are Envoy's.
-    if let Some(level) = logging.and_then(|logging| logging.level.get("default")) {
-        let level = if *level == LogLevel::Critical { "error" } else { level.as_str() };
+    if let Some(level) = native_level(settings) {
         say("--log", level.to_owned());
     }
     arguments
+}
+
+/// The level of our own log, if the settings have one. The components that may have levels of their own are Envoy's.
+#[must_use]
+pub fn native_level(settings: Option<&EnvoyProxySpec>) -> Option<&str> {
+    let level = settings?.logging.as_ref()?.level.get("default")?;
+    Some(if *level == LogLevel::Critical { "error" } else { level.as_str() })
 }
 
 /// Envoy's log level, and those of components that have another one.

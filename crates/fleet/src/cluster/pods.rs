@@ -8,6 +8,7 @@ use super::containers::{self, list, written};
 use super::manifest::Making;
 use super::program::Program;
 use super::{Fleet, Supply, metadata, names};
+use crate::bootstrap::Metrics;
 
 /// The user and group of proxies: nobody's in particular.
 const USER: u32 = 65_532;
@@ -86,6 +87,9 @@ fn spec(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Map<String, Valu
 
 /// By what Prometheus finds pods, where it is set up that way.
 fn scraping(fleet: &Fleet) -> Map<String, Value> {
+    if Metrics::of(fleet.settings.as_deref()).hidden {
+        return Map::new();
+    }
     let annotations = [
         ("scrape", "true".to_owned()),
         ("path", "/metrics".to_owned()),

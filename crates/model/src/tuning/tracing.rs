@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, FormatString, HeaderName};
 
 /// Traces of requests.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tracing {
     /// Who is told.
@@ -30,7 +30,7 @@ pub struct Tracing {
 }
 
 /// Protocols of traces.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Tracer {
     /// OpenTelemetry's, by gRPC.
@@ -54,7 +54,7 @@ pub enum Tracer {
 }
 
 /// Rules of sampling.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Sampler {
     /// All.
@@ -66,7 +66,7 @@ pub enum Sampler {
 }
 
 /// A share: so many of so many.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Share {
     numerator: u32,
@@ -85,6 +85,12 @@ impl Share {
         (denominator > 0 && numerator <= denominator).then_some(Share { numerator, denominator })
     }
 
+    /// Whether a lot, drawn evenly from all numbers, is one of the share.
+    #[must_use]
+    pub fn takes(self, lot: u64) -> bool {
+        (u128::from(lot) * u128::from(self.denominator)) >> 64 < u128::from(self.numerator)
+    }
+
     /// In percent.
     #[must_use]
     pub fn percent(self) -> f64 {
@@ -93,7 +99,7 @@ impl Share {
 }
 
 /// What a span tells under a name.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Tag {
     /// A text.
@@ -107,7 +113,7 @@ pub enum Tag {
 }
 
 /// What spans are called.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SpanNames {
     /// Those of requests.
@@ -126,5 +132,13 @@ mod tests {
         assert_eq!(Share::new(0, 100), Some(Share { numerator: 0, denominator: 100 }));
         assert_eq!(Share::new(2, 1), None);
         assert_eq!(Share::new(0, 0), None);
+    }
+
+    #[test]
+    fn a_share_takes_as_many_lots_as_it_says() {
+        let taken = |share: Share| [0, u64::MAX / 4, u64::MAX / 4 + 1, u64::MAX].map(|lot| share.takes(lot));
+        assert_eq!(taken(Share::NONE), [false; 4]);
+        assert_eq!(taken(Share::new(1, 4).unwrap()), [true, true, false, false]);
+        assert_eq!(taken(Share::ALL), [true; 4]);
     }
 }

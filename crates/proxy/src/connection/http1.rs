@@ -76,7 +76,7 @@ async fn exchange(
 }
 
 fn log(connection: &Connection, record: &Record) {
-    record.log(&connection.worker.shared);
+    record.log(&connection.worker);
 }
 
 /// Answers what is no request, after which the connection cannot be in step.

@@ -259,7 +259,7 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
             }
         }
     }
-    record.log(&worker.shared);
+    record.log(worker);
 }
 
 /// Serves a tunnel to its end.

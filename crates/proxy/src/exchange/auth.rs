@@ -1,14 +1,12 @@
 //! Asking a service whether a request may pass. Without its word none does.
 
-mod asked;
-
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use portcullis_http1::{Framing, Known, ResponseHead, Version};
 
-use self::asked::{Answer, Asked};
+use super::asked::{Answer, Asked};
 use super::forward::forward;
 use super::{Downstream, Failed, Surroundings, answer};
 use crate::error::{ProxyError, Stage};
@@ -69,7 +67,7 @@ async fn question<D: Downstream>(
     let mut own = worker.scratches.take();
     let (head, body) = ask.filter.question(&scratch.request, record.client, body).map_err(|_| bad)?;
     own.request = head;
-    let mut asked = Asked::new(down, body, limits.auth_answer_bytes.0);
+    let mut asked = Asked::new(Some(down), body, limits.auth_answer_bytes.0);
     let (timer, whole) = (worker.timer(), worker.timer());
     let around = Surroundings { worker, timer: &timer, client: around.client, served: None };
     let mut asking = Record::new(record.client, Version::Http11);

@@ -50,7 +50,14 @@ pub(super) async fn forward<D: Downstream>(
     }
     let mut attempts = Attempts::new(around, scratch, (rule, cluster), record.started)?;
     loop {
-        let next = match attempt(around, scratch, down, record, backend, &mut attempts).await {
+        let outcome = attempt(around, scratch, down, record, backend, &mut attempts).await;
+        if let Some(trace) = record.trace() {
+            trace.attempt_ends(match &outcome {
+                Ok(ended) => ended.is_none().then_some("retried"),
+                Err(error) => Some(error.reason.as_str()),
+            });
+        }
+        let next = match outcome {
             Ok(Some(ended)) => return Ok(ended),
             Ok(None) => attempts.follow(false),
             Err(error) => attempts.after(&error, &scratch.outgoing).ok_or(error)?,
@@ -84,6 +91,9 @@ async fn attempt<D: Downstream>(
     let target = attempts.target()?;
     record.endpoint = Some(Rc::clone(&target));
     record.attempts += 1;
+    if let Some(trace) = record.trace() {
+        trace.attempt_begins(around.worker.random(), &target, &mut scratch.request);
+    }
     let deadlines = attempts.deadlines();
     let pools = &around.worker.pools;
     let reused = if attempts.fresh { None } else { pools.reuse(&target, attempts.wish) };

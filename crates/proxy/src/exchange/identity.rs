@@ -42,6 +42,11 @@ impl Client {
         }
     }
 
+    /// Who stands for the client of what the proxy sends of its own accord.
+    pub(crate) fn nobody() -> Client {
+        Client::new(SocketAddr::from(([0; 4], 0)), false)
+    }
+
     /// The same client at another address.
     pub(crate) fn at(&self, address: SocketAddr, trusted: bool) -> Client {
         Client {

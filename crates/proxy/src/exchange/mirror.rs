@@ -2,7 +2,6 @@
 
 mod queue;
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -62,7 +61,7 @@ pub(super) fn begin(
 async fn send(worker: &Rc<Worker>, mirror: &CompiledMirror, head: RequestHead, queue: Rc<Queue>) {
     let timer = worker.timer();
     // Nothing is asked of the client: what the gateway says of it stands in the head.
-    let client = Client::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), false);
+    let client = Client::nobody();
     let around = Surroundings { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;

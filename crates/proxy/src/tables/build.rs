@@ -11,7 +11,7 @@ use super::rule::Shares;
 use super::{CompiledRule, Config, Preroutings, ServedPort};
 use crate::l4::L4Port;
 use crate::options::ProxyOptions;
-use crate::telemetry::PortLogs;
+use crate::telemetry::{PortLogs, Sinks};
 use crate::tls::Sessions;
 use crate::upstream::{Cluster, EndpointSets, Identity};
 
@@ -43,7 +43,7 @@ impl Builder {
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
         let mut tables: Map<*const Port, Arc<PortTable<CompiledRule>>> = Map::default();
-        let mut config = Config::default();
+        let mut config = Config { ports: Map::default(), sinks: Sinks::of(&model, &self.clusters) };
         for (address, port) in &model.ports {
             let before = self.config.ports.get(address);
             if let (Some(served), Some(old)) = (before, self.model.ports.get(address))
@@ -55,7 +55,7 @@ impl Builder {
             let table = tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(self.table(port, before)));
             let served = ServedPort {
                 table: Arc::clone(table),
-                logs: PortLogs::of(port),
+                logs: PortLogs::of(port, &self.clusters),
                 preroutings: Preroutings::compile(port, &self.clusters),
                 tls: self.sessions.port(*address, port, before.map(|served| &served.tls)),
                 l4: L4Port::build(port, before.map(|served| &served.l4), |listener, route| {

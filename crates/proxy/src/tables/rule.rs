@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, ExternalAuth, Failure, Listener, Mirror, MirrorShare, Retry, Rule, Target, WeightedBackend,
+    Action, ClusterKey, ExternalAuth, Failure, Listener, Mirror, MirrorShare, Retry, Rule, Target,
+    WeightedBackend,
 };
 use portcullis_routing::Scheme;
 
@@ -159,19 +160,17 @@ impl CompiledAsk {
         clusters: &Clusters,
         identity: Option<&Identity>,
     ) -> Option<CompiledAsk> {
-        let target = CompiledTarget::Cluster(clusters.cluster(&auth.cluster, identity));
         Some(CompiledAsk {
             filter: CompiledAuth::compile(auth).ok()?,
             treatment: Treatment { request_timeout, ..Treatment::default() },
-            backend: Backend { filters: Filters::default(), target },
+            backend: Backend::plain(&auth.cluster, clusters, identity),
         })
     }
 }
 
 impl CompiledMirror {
     fn compile(mirror: &Mirror, clusters: &Clusters, identity: Option<&Identity>) -> Arc<CompiledMirror> {
-        let target = CompiledTarget::Cluster(clusters.cluster(&mirror.cluster, identity));
-        let backend = Backend { filters: Filters::default(), target };
+        let backend = Backend::plain(&mirror.cluster, clusters, identity);
         Arc::new(CompiledMirror { share: mirror.share, treatment: Treatment::default(), backend })
     }
 }
@@ -183,6 +182,14 @@ impl From<&Failure> for Refusal {
 }
 
 impl Backend {
+    /// A cluster, without filters.
+    pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, identity: Option<&Identity>) -> Backend {
+        Backend {
+            filters: Filters::default(),
+            target: CompiledTarget::Cluster(clusters.cluster(key, identity)),
+        }
+    }
+
     fn compile(backend: &WeightedBackend, clusters: &Clusters, identity: Option<&Identity>) -> Backend {
         Backend {
             filters: Filters::compile(&backend.filters),

@@ -1,14 +1,17 @@
 //! The admin endpoint: `/metrics`, `/endpoints`, `/readyz` and `/livez`, on a thread that serves no traffic.
 
-use std::io;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use portcullis_http1::{
     ConnectionField, Framing, HeadLimits, Method, RequestHead, RequestParser, ResponseHead, Version,
     write_response,
 };
+use portcullis_model::Exposition;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
@@ -96,14 +99,34 @@ async fn exchange(mut stream: TcpStream, shared: &Shared) -> io::Result<()> {
     let mut response = ResponseHead::new();
     response.start(Version::Http11, status);
     response.fields.push(b"content-type", content_type.as_bytes());
+    let mut body = body.into_bytes();
+    if let Some(Exposition::Gzip(least)) = shared.config().sinks.exposition
+        && status == 200
+        && body.len() as u64 >= least
+        && takes_gzip(&head)
+    {
+        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
+        packed.write_all(&body)?;
+        body = packed.finish()?;
+        response.fields.push(b"content-encoding", b"gzip");
+    }
     let mut out = Vec::new();
     let framing = Framing::Length(body.len() as u64);
     write_response(&mut out, &response, framing, ConnectionField::Close, b"");
     if head.method() != Method::Head {
-        out.extend_from_slice(body.as_bytes());
+        out.extend_from_slice(&body);
     }
     stream.write_all(&out).await?;
     stream.shutdown().await
+}
+
+/// Whether `Accept-Encoding` names gzip, and not as what is unwanted (RFC 9110 §12.5.3).
+fn takes_gzip(head: &RequestHead) -> bool {
+    let lists = head.fields.get_all(b"accept-encoding").filter_map(|list| std::str::from_utf8(list).ok());
+    lists.flat_map(|list| list.split(',')).any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+        name.trim().eq_ignore_ascii_case("gzip") && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
+    })
 }
 
 /// Of words and of metrics (the text format of Prometheus).
@@ -121,6 +144,9 @@ fn answer(head: &RequestHead, shared: &Shared) -> (u16, &'static str, String) {
             Phase::Serving => (200, TEXT, "ok\n".into()),
             Phase::Leaving | Phase::Draining => (503, TEXT, "draining\n".into()),
         },
+        b"/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
+            (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())
+        }
         b"/metrics" => (200, TEXT, exposition::render(shared)),
         b"/endpoints" => match serde_json::to_string(&endpoints::report(shared)) {
             Ok(report) => (200, "application/json", format!("{report}\n")),

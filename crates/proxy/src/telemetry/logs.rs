@@ -1,7 +1,7 @@
 //! The access logs that the configuration asks for: [`PortLogs`] is what has to be known of a port's requests, [`Seen`] what
 //! is known of one, [`Logs`] where lines go.
 
-mod format;
+pub(super) mod format;
 mod seen;
 mod values;
 
@@ -14,11 +14,13 @@ use arc_swap::ArcSwap;
 use portcullis_model::{AccessLog, Listener, Model};
 
 pub(crate) use seen::{PortLogs, Seen};
-use values::Values;
+pub(super) use values::{HOSTNAME, Values};
 
 use super::lines::Lines;
+use super::otlp;
 use super::record::Record;
 use super::session::SessionRecord;
+use crate::worker::Worker;
 
 /// The files that access logs are written to, by path.
 #[derive(Default)]
@@ -66,27 +68,30 @@ impl Logs {
         !self.files.load().is_empty()
     }
 
-    /// Writes the lines of a request; none if nothing was to be seen of it.
-    pub(crate) fn write(&self, record: &Record) {
+    /// Writes the lines and spans of a request; none if nothing was to be seen of it.
+    pub(crate) fn write(&self, record: &Record, worker: &Worker) {
         let Some(seen) = &record.seen else { return };
         let values = Values::Request(record, seen);
+        if let Some((tracer, trace)) = seen.traced() {
+            tracer.tell(trace, record, &values, worker);
+        }
         match &record.listener {
-            Some(listener) => self.lines(&listener.access_logs, &values),
-            None => self.lines(seen.all(), &values), // no listener takes it: it is for all of the port
+            Some(listener) => self.lines(&listener.access_logs, &values, worker),
+            None => self.lines(seen.all(), &values, worker), // no listener takes it: it is for all of the port
         }
     }
 
     /// Writes the lines of a connection or flow.
-    pub(crate) fn write_session(&self, record: &SessionRecord) {
-        self.lines(&record.listener.access_logs, &Values::Session(record));
+    pub(crate) fn write_session(&self, record: &SessionRecord, worker: &Worker) {
+        self.lines(&record.listener.access_logs, &Values::Session(record), worker);
     }
 
-    fn lines(&self, logs: &[AccessLog], values: &Values<'_>) {
+    fn lines(&self, logs: &[AccessLog], values: &Values<'_>, worker: &Worker) {
         let files = self.files.load();
         for log in logs.iter().filter(|log| log.subject.covers_requests()) {
-            let line = format::line(&log.format, values);
+            log.services.iter().for_each(|service| otlp::log(service, values, worker));
             for lines in log.files.iter().filter_map(|path| files.get(path)) {
-                lines.add(line.clone());
+                lines.add(format::line(&log.format, values));
             }
         }
     }

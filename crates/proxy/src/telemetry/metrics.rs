@@ -63,6 +63,7 @@ pub(crate) struct WorkerMetrics {
     pub(crate) mirrors_lost: Counter,
     pub(crate) tls_handshakes: Counter,
     pub(crate) tunnels: Counter,
+    pub(crate) telemetry_lost: Counter,
 }
 
 impl WorkerMetrics {

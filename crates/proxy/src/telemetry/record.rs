@@ -9,11 +9,12 @@ use portcullis_http1::{RequestHead, ResponseHead, Version};
 use portcullis_model::Listener;
 use portcullis_routing::Entry;
 
+use super::trace::Trace;
 use super::{Seen, WorkerMetrics};
 use crate::reason::Reason;
-use crate::shared::Shared;
 use crate::tables::{CompiledRule, ServedPort};
 use crate::upstream::LocalTarget;
+use crate::worker::Worker;
 
 /// A request under way.
 pub(crate) struct Record {
@@ -108,12 +109,17 @@ impl Record {
         }
     }
 
-    /// Writes its lines into the access logs.
-    pub(crate) fn log(&self, shared: &Shared) {
-        if let Some(log) = &shared.access_log {
+    /// Its trace, where requests have one.
+    pub(crate) fn trace(&mut self) -> Option<&mut Trace> {
+        self.seen.as_mut()?.trace.as_mut()
+    }
+
+    /// Writes its lines into the access logs, and tells its spans.
+    pub(crate) fn log(&self, worker: &Worker) {
+        if let Some(log) = &worker.shared.access_log {
             log.write(self);
         }
-        shared.logs.write(self);
+        worker.shared.logs.write(self, worker);
     }
 
     /// Whether lines are to be written about it.

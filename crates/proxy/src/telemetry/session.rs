@@ -79,7 +79,7 @@ impl SessionRecord {
             log.write_session(self);
         }
         if !self.listener.access_logs.is_empty() {
-            worker.shared.logs.write_session(self);
+            worker.shared.logs.write_session(self, worker);
         }
     }
 

@@ -117,8 +117,16 @@ fn of_format(format: Option<&Format>, place: &FieldPath, engine: &Capabilities) 
     let Some(format) = format else { return Vec::new() };
     let text = format.text.iter().map(|text| (place.field("text"), text));
     let json = format.json.iter().map(|(key, value)| (place.field("json").field(key), value));
+    of_formats(text.chain(json), engine)
+}
+
+/// What is wrong with texts that have operators, and which of these the engine lacks.
+pub(super) fn of_formats<'f>(
+    texts: impl Iterator<Item = (FieldPath, &'f Arc<str>)>,
+    engine: &Capabilities,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (path, text) in text.chain(json) {
+    for (path, text) in texts {
         match FormatString::new(text) {
             Err(error) => findings.push(Finding::new(&PROXY_VALUE, path.clone(), format!("{path}: {error}"))),
             Ok(_) if engine.envoy_log_operators => {}

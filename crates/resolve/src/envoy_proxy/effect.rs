@@ -31,9 +31,13 @@ const OF_ENVOYS: &[&str] = &[
     "telemetry.metrics.enableRequestResponseSizesStats",
     "telemetry.metrics.enableVirtualHostStats",
     "telemetry.metrics.matches",
+    "telemetry.requestID",
+];
+
+/// What is about whole proxies of any engine.
+const OF_PROXIES: &[&str] = &[
     "telemetry.metrics.prometheus",
     "telemetry.metrics.sinks",
-    "telemetry.requestID",
     "telemetry.tracing.clientSamplingFraction",
     "telemetry.tracing.customTags",
     "telemetry.tracing.overallSamplingFraction",
@@ -55,13 +59,14 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         | "telemetry.accessLog.disable"
         | "telemetry.accessLog.settings[].format"
         | "telemetry.accessLog.settings[].sinks[].file"
+        | "telemetry.accessLog.settings[].sinks[].openTelemetry"
         | "telemetry.accessLog.settings[].type" => FieldEffect::Takes,
         "bootstrap" | "dynamicModules" | "extraArgs" | "filterOrder" | "lua" | "luaValidation" => {
             FieldEffect::OtherEngine
         }
         "backendTLS.fingerprints" => FieldEffect::NotYet,
         "routingType" => FieldEffect::OfProcess,
-        path if path.starts_with("backendTLS.") => FieldEffect::OfProcess,
+        path if path.starts_with("backendTLS.") || OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
         // Who checks the health of endpoints are policies.
         "geoIP" | "telemetry.healthCheckLog" => FieldEffect::ForPolicies,
         "mergeBackends" => FieldEffect::Always,
@@ -78,14 +83,11 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
             ("dynamicModules" | "lua" | "luaValidation", _) => FieldEffect::ForPolicies,
-            (path, _) if OF_ENVOYS.contains(&path) => FieldEffect::Takes,
+            (path, _) if OF_ENVOYS.contains(&path) || OF_PROXIES.contains(&path) => FieldEffect::Takes,
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
-            (
-                "telemetry.accessLog.settings[].matches"
-                | "telemetry.accessLog.settings[].sinks[].als"
-                | "telemetry.accessLog.settings[].sinks[].openTelemetry",
-                _,
-            ) => FieldEffect::Takes,
+            ("telemetry.accessLog.settings[].matches" | "telemetry.accessLog.settings[].sinks[].als", _) => {
+                FieldEffect::Takes
+            }
             (_, effect) => effect,
         };
     }
@@ -98,6 +100,7 @@ pub(crate) fn in_fleets(
 ) -> BTreeMap<&'static str, FieldEffect> {
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
+            (path, _) if OF_PROXIES.contains(&path) => FieldEffect::Takes,
             ("provider.host", _) => FieldEffect::OtherEngine,
             ("extraArgs", FieldEffect::NotYet) | (_, FieldEffect::ForFleets) => FieldEffect::Takes,
             (_, effect) => effect,
@@ -111,8 +114,9 @@ pub(crate) fn of_process(effects: &mut BTreeMap<&'static str, FieldEffect>) {
     let is_envoy = effects.get("extraArgs") == Some(&FieldEffect::NotYet);
     for (path, effect) in effects {
         *effect = match (*path, *effect) {
-            ("concurrency", _) => FieldEffect::OfProcess,
-            ("extraArgs" | "logging.level", _) if is_envoy => FieldEffect::OfProcess,
+            ("concurrency" | "logging.level", _) => FieldEffect::OfProcess,
+            (path, _) if OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
+            ("extraArgs", _) if is_envoy => FieldEffect::OfProcess,
             (path, _) if is_envoy && OF_ENVOYS.contains(&path) => FieldEffect::OfProcess,
             (path, _) if path.starts_with("shutdown.") => FieldEffect::OfProcess,
             (_, effect) => effect,

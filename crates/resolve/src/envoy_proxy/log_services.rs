@@ -16,17 +16,15 @@ use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 use crate::view::View;
 
-/// A field that has an effect where both kinds of services have.
-const FIELD: &str = "telemetry.accessLog.settings[].sinks[].als";
+/// The field of services that are told by Envoy's own protocol.
+const ALS: &str = "telemetry.accessLog.settings[].sinks[].als";
 
 /// The services of a log that can be had.
 pub(super) fn of(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
-    if view.engine().capabilities.envoy_proxy.get(FIELD) != Some(&FieldEffect::Takes) {
-        return Vec::new();
-    }
+    let has_als = view.engine().capabilities.envoy_proxy.get(ALS) == Some(&FieldEffect::Takes);
     let sinks = setting.sinks.iter();
     let services = sinks.flat_map(|sink| {
-        let als = sink.als.as_ref().and_then(|sink| als(view, proxy, sink));
+        let als = sink.als.as_ref().filter(|_| has_als).and_then(|sink| als(view, proxy, sink));
         let format = setting.format.as_ref();
         let other = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, proxy, sink, format));
         als.into_iter().chain(other)

@@ -15,7 +15,8 @@ const DEFAULT: &str = "default";
 
 /// Components that an engine does not know, where it has levels at all.
 pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, FieldEffect>) -> Vec<Finding> {
-    let has_levels = effects.get("logging.level") == Some(&FieldEffect::Takes);
+    let has_levels =
+        matches!(effects.get("logging.level"), Some(FieldEffect::Takes | FieldEffect::OfProcess));
     let is_envoy = effects.get("filterOrder") != Some(&FieldEffect::OtherEngine);
     let levels = spec.logging.iter().flat_map(|logging| logging.level.keys());
     let unknown = levels.filter(|component| has_levels && !is_envoy && &***component != DEFAULT);

@@ -6,7 +6,6 @@ use portcullis_api::envoy_proxy::telemetry::metrics::OpenTelemetryMetrics;
 use portcullis_model::{Cluster, EndpointAddress, Endpoints, MetricSink};
 use portcullis_store::Store;
 
-use super::effect::FieldEffect;
 use super::process::OfProcess;
 use super::settings::Governing;
 use super::{collectors, tracing};
@@ -14,9 +13,6 @@ use crate::backends::{ClusterOf, EndpointsOf, Speech};
 use crate::engine::Engine;
 use crate::memo::Memo;
 use crate::view::View;
-
-/// The field.
-const FIELD: &str = "telemetry.metrics.sinks";
 
 /// A service that metrics are sent to, and how it is reached.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,12 +25,8 @@ pub struct MetricCollector {
     pub named: Option<Arc<Endpoints>>,
 }
 
-/// The services that can be had, where the engine tells any.
+/// The services that can be had.
 pub(super) fn of(view: &View<'_>, governing: &Governing) -> Vec<MetricSink> {
-    let effect = view.engine().capabilities.envoy_proxy.get(FIELD);
-    if !matches!(effect, Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
-        return Vec::new();
-    }
     let metrics = governing.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let sinks = metrics.iter().flat_map(|metrics| &metrics.sinks);
     let written = sinks.filter_map(|sink| sink.open_telemetry.as_ref());

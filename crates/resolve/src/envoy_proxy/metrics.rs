@@ -1,11 +1,13 @@
-//! What an EnvoyProxy says of metrics and means nothing.
+//! What an EnvoyProxy says of how metrics are told, and what of it means nothing.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_api::envoy_proxy::telemetry::metrics::{Metrics, StringMatchType};
-use portcullis_model::Pattern;
+use portcullis_api::envoy_proxy::telemetry::metrics::{CompressionType, Metrics, StringMatchType};
+use portcullis_api::quantity::ByteQuantity;
+use portcullis_model::{Exposition, Pattern};
 
-use crate::causes::PROXY_VALUE;
+use crate::causes::{PROXY_FORMAT, PROXY_VALUE};
+use crate::engine::Capabilities;
 use crate::finding::Finding;
 
 /// Bytes of an answer from which on it may be compressed.
@@ -13,8 +15,19 @@ use crate::finding::Finding;
 /// Source: `Compression.minContentLength` field documentation.
 const LEAST_COMPRESSED: u64 = 30;
 
-/// What an Envoy would not start with.
-pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
+/// How they are told to Prometheus. An Envoy has it from its bootstrap.
+pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
+    let prometheus = spec.telemetry.as_ref()?.metrics.as_ref()?.prometheus.as_ref()?;
+    if prometheus.disable == Some(true) {
+        return Some(Exposition::Hidden);
+    }
+    let gzip = prometheus.compression.as_ref().filter(|how| how.compression_type == CompressionType::Gzip)?;
+    let least = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
+    Some(Exposition::Gzip(least.unwrap_or(LEAST_COMPRESSED)))
+}
+
+/// What an Envoy would not start with, and what the engine lacks.
+pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let Some(metrics) = metrics else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.metrics");
@@ -25,7 +38,15 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
         let message = format!("{path}: {error}");
         Some(Finding::new(&PROXY_VALUE, path, message))
     });
-    patterns.chain(compression(metrics, &path)).collect()
+    let lacking = beyond_gzip(metrics, &path).filter(|_| !engine.every_telemetry_format);
+    patterns.chain(compression(metrics, &path)).chain(lacking).collect()
+}
+
+fn beyond_gzip(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+    let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
+    let path = path.fields("prometheus.compression.type");
+    let message = format!("{path}: this engine compresses by Gzip alone, so metrics are told as they are");
+    (*kind != CompressionType::Gzip).then(|| Finding::new(&PROXY_FORMAT, path, message))
 }
 
 fn compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {

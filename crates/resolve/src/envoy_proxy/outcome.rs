@@ -74,9 +74,7 @@ impl Query for Judged {
         findings.extend(access_logs::findings(&proxy.spec, &view.engine().capabilities));
         findings.extend(logging::findings(&proxy.spec, effects));
         findings.extend(upstream_tls::findings(&proxy.spec, &view.engine().capabilities));
-        if matches!(effects.get("filterOrder"), Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
-            findings.extend(tuning::findings(&proxy.spec));
-        }
+        findings.extend(tuning::findings(&proxy.spec, &view.engine().capabilities));
         findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, successor)| {
             let message = format!("{path} is superseded by {successor}");
             Finding::new(&PROXY_DEPRECATED, path, message)

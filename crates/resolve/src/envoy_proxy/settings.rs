@@ -88,7 +88,7 @@ pub(crate) struct Settings {
     pub(crate) client_certificate: Option<(ObjectKey, SecretObjectRef)>,
     /// What is logged of its requests, connections and flows.
     pub(crate) access_logs: Arc<[AccessLog]>,
-    /// What Envoys alone do.
+    /// What proxies do beside serving.
     pub(crate) tuning: Arc<Tuning>,
 }
 
@@ -116,10 +116,7 @@ impl Query for SettingsOf {
 impl Settings {
     /// The clusters that telemetry goes to.
     pub(crate) fn collectors(&self) -> impl Iterator<Item = &ClusterKey> {
-        let services = self.access_logs.iter().flat_map(|log| &log.services);
-        let logs = services.map(|service| &service.cluster);
-        let metrics = self.tuning.metric_sinks.iter().map(|sink| &sink.cluster);
-        logs.chain(metrics).chain(self.tuning.tracing.iter().map(|tracing| &tracing.collector))
+        self.tuning.collectors(&self.access_logs)
     }
 
     /// What engines in a network of their own bind.

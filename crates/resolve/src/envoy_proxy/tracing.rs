@@ -12,9 +12,11 @@ use portcullis_api::http_filter::Fraction;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FormatString, HeaderName, Sampler, Share, SpanNames, Tag, Tracer, Tracing};
 
+use super::access_logs;
 use super::collectors::{self, traces_speech};
 use super::settings::Governing;
-use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_VALUE};
+use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_FORMAT, PROXY_VALUE};
+use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
 
@@ -24,7 +26,8 @@ fn written(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
 
 /// What is traced of a Gateway's requests; nothing while nobody can be told.
 pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, governing: &Governing) -> Option<Tracing> {
-    let written = written(&governing.spec)?;
+    let written =
+        written(&governing.spec).filter(|written| is_spoken(written, &view.engine().capabilities))?;
     let provider = &written.provider;
     let speech = traces_speech(&provider.provider_type);
     let collector = collectors::cluster(view, &governing.proxy, &provider.backend_refs, speech)?;
@@ -45,6 +48,10 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, governing: &Governing) ->
             Some(SpanNames { request, attempt: FormatString::new(&names.server).ok()? })
         }),
     })
+}
+
+fn is_spoken(written: &api::Tracing, engine: &Capabilities) -> bool {
+    engine.every_telemetry_format || written.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
 fn share(fraction: Option<&Fraction>) -> Option<Share> {
@@ -128,10 +135,10 @@ fn custom(tag: &CustomTag) -> Option<Tag> {
 }
 
 /// What of it means nothing, and what has no effect.
-pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
+pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let Some(written) = written(spec) else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.tracing");
-    let mut findings = formats(written, &path);
+    let mut findings = formats(written, &path, engine);
     let senseless = written.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
     findings.extend(senseless.map(|(name, _)| {
         let path = path.field("customTags").field(name);
@@ -139,7 +146,11 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
         Finding::new(&PROXY_VALUE, path, message)
     }));
     let provider = path.field("provider");
-    if written.provider.service_name.is_some()
+    if !is_spoken(written, engine) {
+        let path = provider.field("type");
+        let message = format!("{path}: this engine tells OpenTelemetry alone, so nothing is traced");
+        findings.push(Finding::new(&PROXY_FORMAT, path, message));
+    } else if written.provider.service_name.is_some()
         && written.provider.provider_type == TracingProviderType::Zipkin
     {
         let path = provider.field("serviceName");
@@ -149,15 +160,11 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     findings
 }
 
-fn formats(written: &api::Tracing, path: &FieldPath) -> Vec<Finding> {
+fn formats(written: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     let tags = written.tags.iter().map(|(name, format)| (path.field("tags").field(name), format));
     let names = written.span_name.iter().flat_map(|names| {
         let path = path.field("spanName");
         [(path.field("client"), &names.client), (path.field("server"), &names.server)]
     });
-    let wrong = |(path, format): (FieldPath, &Arc<str>)| {
-        let message = format!("{path}: {}", FormatString::new(format).err()?);
-        Some(Finding::new(&PROXY_VALUE, path, message))
-    };
-    tags.chain(names).filter_map(wrong).collect()
+    access_logs::of_formats(tags.chain(names), engine)
 }

@@ -1,4 +1,4 @@
-//! What an EnvoyProxy asks of Envoys alone.
+//! What an EnvoyProxy asks of proxies beside serving.
 
 use std::sync::Arc;
 
@@ -11,31 +11,31 @@ use super::effect::FieldEffect;
 use super::process::OfProcess;
 use super::settings::Governing;
 use super::{filter_order, metric_sinks, metrics, tracing};
+use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
 
-/// A field that has an effect where all of these have.
-const FIELD: &str = "filterOrder";
-
-/// What is asked of the Envoys that serve a Gateway. Where they serve others too, all of them have to be governed alike:
-/// listeners share filters.
+/// What is asked of the proxies that serve a Gateway. Where they serve others too, all of them have to be governed alike:
+/// listeners share filters and metrics.
 pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, governing: &Governing) -> Arc<Tuning> {
-    let counts = match view.engine().capabilities.envoy_proxy.get(FIELD) {
+    let counts = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,
         Some(FieldEffect::OfProcess) => view.get(&OfProcess).is_some(),
         _ => false,
     };
-    if !counts {
-        return Arc::default();
+    let (spec, mut tuning) = (&governing.spec, Tuning::default());
+    // Each field stands for those that have an effect where it has.
+    if counts("filterOrder") {
+        tuning.filter_order = filter_order::of(spec);
+        tuning.statistics = statistics(spec);
+        tuning.request_id = request_id(spec).unwrap_or_default();
     }
-    let spec = &governing.spec;
-    Arc::new(Tuning {
-        filter_order: filter_order::of(spec),
-        statistics: statistics(spec),
-        metric_sinks: metric_sinks::of(view, governing),
-        tracing: tracing::of(view, gateway, governing),
-        request_id: request_id(spec).unwrap_or_default(),
-    })
+    if counts("telemetry.metrics.sinks") {
+        tuning.exposition = metrics::exposition(spec);
+        tuning.metric_sinks = metric_sinks::of(view, governing);
+        tuning.tracing = tracing::of(view, gateway, governing);
+    }
+    Arc::new(tuning)
 }
 
 fn statistics(spec: &EnvoyProxySpec) -> Statistics {
@@ -63,7 +63,8 @@ fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
 }
 
 /// What is wrong with it, and what of it has no effect.
-pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
-    let order = filter_order::finding(spec);
-    order.into_iter().chain(metrics::findings(spec)).chain(tracing::findings(spec)).collect()
+pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
+    let has_filters = engine.envoy_proxy.get("filterOrder") != Some(&FieldEffect::OtherEngine);
+    let order = filter_order::finding(spec).filter(|_| has_filters);
+    order.into_iter().chain(metrics::findings(spec, engine)).chain(tracing::findings(spec, engine)).collect()
 }

@@ -95,7 +95,7 @@ given:
 expect:
   EnvoyProxy/p:
     ancestors: [{ref: tuned, Accepted: True/Accepted, Warning: True/DeprecatedField ~ spec.telemetry.tracing.provider.host}]
-    findings: [PC0353, PC0355, PC0354, PC0352, PC0357, PC0354]
+    findings: [PC0353, PC0355, PC0354, PC0352, PC0363, PC0357, PC0354]
 ---
 name: what merely repeats a default is not told
 given:
@@ -347,7 +347,7 @@ expect:
     ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ NO_SUCH}]
     findings: [PC0358]
   Gateway/gw: {Accepted: False/InvalidParameters ~ NO_SUCH}
-  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0352, PC0361, PC0352]}
+  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0352, PC0361, PC0352, PC0362]}
   model:
     access logs: {gx/web: [everything text > /dev/stdout, attempts json > /tmp/upstream]}
 ---

@@ -308,3 +308,23 @@ then:
     expect: {model: {backend options: {"app:443": {versions: [V1_2, V1_2], curves: [P384]}}}}
   - given: [{EnvoyProxy: p, backendTLS: {ciphers: [ECDHE-RSA-AES128-GCM-SHA256, NONE], fingerprints: [JA3]}}]
     expect: {GatewayClass/tuned: {Accepted: False/InvalidParameters ~ backendTLS.ciphers ~ NONE}}
+---
+name: formats of telemetry that Envoy alone has are named
+given:
+  - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: zipkin, ports: [{port: 9411}]}
+  - EnvoyProxy: p
+    telemetry:
+      tracing:
+        provider: {type: Zipkin, backendRefs: [{name: zipkin, port: 9411}], zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}}
+expect:
+  EnvoyProxy/p: {findings: [PC0363]}
+  model: {tuning: {}}
+then:
+  - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Brotli, brotli: {}}}}}}]
+    expect: {EnvoyProxy/p: {findings: [PC0363]}}
+  - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Zstd, zstd: {}}}}}}]
+    expect: {EnvoyProxy/p: {findings: [PC0363]}}
+  - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Gzip, gzip: {}}}}}}]
+    expect: {EnvoyProxy/p: {findings: []}}

@@ -44,9 +44,6 @@ const TIE_BREAKS: [&str; 4] = [
     "tie-break: a Gateway by name",
 ];
 
-/// What is said of Envoys alone, which no engine here is: cases reach it.
-const OF_ENVOYS: [&str; 1] = ["PC0362"];
-
 impl Reached {
     fn count(&mut self, what: String) {
         *self.counts.entry(what).or_default() += 1;
@@ -128,7 +125,7 @@ impl Reached {
             causes().into_iter().map(|(code, summary)| (code.to_owned(), format!("{code} ({summary})")));
         let others =
             CONDITIONS.iter().chain(&TIE_BREAKS).map(|name| ((*name).to_owned(), (*name).to_owned()));
-        let expected = causes.chain(others).filter(|(name, _)| !OF_ENVOYS.contains(&name.as_str()));
+        let expected = causes.chain(others);
         let missed = expected.filter(|(name, _)| !self.counts.contains_key(name));
         missed.map(|(_, text)| text).collect()
     }

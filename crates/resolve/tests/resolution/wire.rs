@@ -26,9 +26,6 @@ struct Proxy {
 impl Wire {
     /// What does not survive.
     pub(crate) fn broken(&mut self, model: &Arc<Model>) -> Vec<String> {
-        if is_for_envoys(model) {
-            return Vec::new();
-        }
         let here = Model { fleets: Arc::default(), ..(**model).clone() };
         let fleets =
             model.fleets.keys().filter_map(|fleet| Some((Some(fleet.clone()), model.of_fleet(fleet)?)));
@@ -39,15 +36,6 @@ impl Wire {
         });
         checked.collect()
     }
-}
-
-/// Whether something is asked for that Envoys alone do.
-fn is_for_envoys(model: &Model) -> bool {
-    let fleets = model.fleets.values().flat_map(|ports| ports.values());
-    let listeners = model.ports.values().chain(fleets).flat_map(|port| &port.listeners);
-    listeners.into_iter().any(|listener| {
-        !listener.tuning.is_usual() || listener.access_logs.iter().any(|log| !log.services.is_empty())
-    })
 }
 
 impl Proxy {

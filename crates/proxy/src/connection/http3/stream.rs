@@ -91,7 +91,7 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
             return http3.reset(Code::RequestCancelled);
         }
     }
-    record.log(&worker.shared);
+    record.log(worker);
     deliver(&timer, limits.body_timeout, &mut http3).await;
 }
 

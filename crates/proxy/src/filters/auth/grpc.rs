@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use portcullis_http1::{
-    Fields, Framing, HeadError, HeadLimits, Known, KnownSet, PseudoFields, RequestHead, ResponseHead, Version,
-};
+use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead, ResponseHead, Version};
 use portcullis_model::{HeaderName, HeaderValue};
 use prost::Message;
 
@@ -16,9 +14,7 @@ use super::envoy::{
 };
 use super::{Grant, HeaderChange, Judgement, Place, Refusal};
 use crate::filters::query::QueryChanges;
-
-/// The length of what stands before each message: a flag and the message's length.
-const PREFIX: usize = 5;
+use crate::grpc;
 
 /// The call: its head, and its body with the one message.
 pub(super) fn question(
@@ -27,23 +23,8 @@ pub(super) fn question(
     seen: &[HeaderName],
     body: &Bytes,
 ) -> Result<(RequestHead, Bytes), HeadError> {
-    let pseudo = PseudoFields {
-        method: b"POST",
-        scheme: Some(b"http"),
-        authority: Some(b"authorization"),
-        path: Some(b"/envoy.service.auth.v3.Authorization/Check"),
-    };
-    let mut head = RequestHead::new();
-    head.start_multiplexed(Version::Http2, pseudo)?;
-    head.fields.push_known(Known::ContentType, b"application/grpc");
-    head.fields.push_known(Known::Te, b"trailers");
-    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
-    let message = message(request, client, seen, body).encode_to_vec();
-    let mut call = Vec::with_capacity(PREFIX + message.len());
-    call.push(0); // not compressed
-    call.extend_from_slice(&u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes());
-    call.extend_from_slice(&message);
-    Ok((head, call.into()))
+    let head = grpc::call("authorization", "/envoy.service.auth.v3.Authorization/Check", [])?;
+    Ok((head, grpc::framed(&message(request, client, seen, body))))
 }
 
 fn message(request: &RequestHead, client: SocketAddr, seen: &[HeaderName], body: &Bytes) -> CheckRequest {
@@ -103,16 +84,7 @@ fn headers(fields: &Fields, seen: &[HeaderName]) -> BTreeMap<String, String> {
 
 /// What the answer means; none if it is none.
 pub(super) fn judge(head: &ResponseHead, trailers: &Fields, body: &[u8]) -> Option<Judgement> {
-    let status =
-        [&head.fields, trailers].into_iter().find_map(|fields| fields.known_value(Known::GrpcStatus));
-    if head.status() != 200 || status != Some(b"0") {
-        return None;
-    }
-    let (prefix, message) = body.split_first_chunk::<PREFIX>()?;
-    let [0, length @ ..] = prefix else { return None };
-    if u32::from_be_bytes(*length) as usize != message.len() {
-        return None;
-    }
+    let message = grpc::reply(head, trailers, body)?;
     let CheckResponse { status, denied, granted } = CheckResponse::decode(message).ok()?;
     if status.unwrap_or_default().code != 0 {
         return Some(Judgement::Refused(refusal(&denied.unwrap_or_default())));

@@ -5,7 +5,7 @@ use portcullis_model::{FormatString, LogFormat, Part};
 use super::values::Values;
 
 /// What stands for a value that is absent.
-const ABSENT: &str = "-";
+pub(crate) const ABSENT: &str = "-";
 
 /// A line, with its line break.
 pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
@@ -29,6 +29,13 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
             line
         }
     }
+}
+
+/// What a format comes to.
+pub(crate) fn filled(format: &FormatString, values: &Values<'_>) -> String {
+    let mut filled = String::new();
+    text(format, values, &mut filled);
+    filled
 }
 
 fn text(format: &FormatString, values: &Values<'_>, line: &mut String) {

@@ -5,14 +5,17 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, ResponseHead};
-use portcullis_model::{AccessLog, Field, Operator, Part, Port};
+use portcullis_model::{AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port};
 use portcullis_routing::Scheme;
 
 use super::are_wanted;
 use crate::exchange::Client;
+use crate::tables::Clusters;
+use crate::telemetry::trace::{Trace, Tracer};
 use crate::upstream::Cluster;
+use crate::worker::Worker;
 
-/// What has to be seen of a port's requests for its listeners' logs.
+/// What has to be seen of a port's requests for its listeners' logs and traces.
 #[derive(Debug)]
 pub(crate) struct PortLogs {
     /// Fields of requests, by name.
@@ -21,15 +24,20 @@ pub(crate) struct PortLogs {
     response: Box<[Arc<str>]>,
     /// The logs of all listeners, each once.
     all: Box<[AccessLog]>,
+    tracer: Option<Tracer>,
 }
 
 impl PortLogs {
-    /// None if nothing is to be logged.
-    pub(crate) fn of(port: &Port) -> Option<Arc<PortLogs>> {
+    /// None if nothing is to be logged or traced.
+    pub(crate) fn of(port: &Port, clusters: &Clusters) -> Option<Arc<PortLogs>> {
         let listeners = port.listeners.iter().filter(|listener| are_wanted(listener));
         let all: BTreeSet<&AccessLog> = listeners.flat_map(|listener| &*listener.access_logs).collect();
+        let tracer = port.listeners.first().and_then(|listener| Tracer::of(listener, clusters));
         let operators = || {
-            all.iter().flat_map(|log| log.format.parts()).filter_map(|part| match part {
+            let sent =
+                all.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
+            let parts = all.iter().flat_map(|log| log.format.parts()).chain(sent);
+            parts.chain(tracer.iter().flat_map(Tracer::parts)).filter_map(|part| match part {
                 Part::Operator { operator, .. } => Some(operator),
                 Part::Literal(_) => None,
             })
@@ -42,13 +50,18 @@ impl PortLogs {
             Operator::Response(field) => Some(field),
             _ => None,
         });
-        (!all.is_empty()).then(|| {
-            Arc::new(PortLogs {
-                request: names(request),
-                response: names(response),
-                all: all.iter().map(|log| (*log).clone()).collect(),
-            })
-        })
+        let (request, response) = (names(request), names(response));
+        let all: Box<[AccessLog]> = all.into_iter().cloned().collect();
+        (!all.is_empty() || tracer.is_some()).then(|| Arc::new(PortLogs { request, response, all, tracer }))
+    }
+}
+
+fn formats(service: &LogService) -> Vec<&FormatString> {
+    match &service.kind {
+        LogServiceKind::OpenTelemetry { body, attributes, .. } => {
+            body.iter().chain(attributes.values()).collect()
+        }
+        LogServiceKind::Requests { .. } | LogServiceKind::Connections => Vec::new(),
     }
 }
 
@@ -67,18 +80,27 @@ pub(crate) struct Seen {
     spans: Vec<Option<Range<usize>>>,
     pub(crate) server_name: Option<Arc<str>>,
     pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) trace: Option<Trace>,
 }
 
 impl Seen {
     /// Nothing, for a request that could not be read.
     pub(crate) fn nothing(logs: &Arc<PortLogs>) -> Seen {
         let spans = vec![None; logs.request.len() + logs.response.len()];
-        Seen { logs: Arc::clone(logs), text: Vec::new(), spans, server_name: None, cluster: None }
+        Seen {
+            logs: Arc::clone(logs),
+            text: Vec::new(),
+            spans,
+            server_name: None,
+            cluster: None,
+            trace: None,
+        }
     }
 
     /// What formats say of a request's head.
-    pub(crate) fn of(logs: &Arc<PortLogs>, head: &RequestHead, client: &Client) -> Seen {
-        let mut seen = Seen { server_name: client.server_name.clone(), ..Seen::nothing(logs) };
+    pub(crate) fn of(logs: &Arc<PortLogs>, head: &RequestHead, client: &Client, worker: &Worker) -> Seen {
+        let trace = logs.tracer.as_ref().map(|tracer| tracer.begin(head, || worker.random()));
+        let mut seen = Seen { server_name: client.server_name.clone(), trace, ..Seen::nothing(logs) };
         for (at, name) in logs.request.iter().enumerate() {
             let value = match &**name {
                 ":path" => {
@@ -120,6 +142,11 @@ impl Seen {
         if let Some(span) = self.spans.get_mut(at) {
             *span = Some(start..self.text.len());
         }
+    }
+
+    /// Its trace and who tells it, if it is one of those that are told.
+    pub(super) fn traced(&self) -> Option<(&Tracer, &Trace)> {
+        self.logs.tracer.as_ref().zip(self.trace.as_ref().filter(|trace| trace.own.sampled))
     }
 
     /// The logs of all listeners of the port.

@@ -15,18 +15,18 @@ use crate::telemetry::record::Record;
 use crate::telemetry::session::SessionRecord;
 
 /// What a line is about.
-pub(super) enum Values<'r> {
+pub(crate) enum Values<'r> {
     Request(&'r Record, &'r Seen),
     Session(&'r SessionRecord),
 }
 
 /// The name of this machine.
-static HOSTNAME: LazyLock<String> =
+pub(crate) static HOSTNAME: LazyLock<String> =
     LazyLock::new(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
 
 impl Values<'_> {
     /// Writes an operator's value; false if there is none.
-    pub(super) fn write(&self, operator: &Operator, into: &mut String) -> bool {
+    pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
         match operator {
             Operator::Hostname => text(into, &HOSTNAME),
             Operator::EnvoyOnly(_) => false,

@@ -193,23 +193,25 @@ pub(super) fn envoy_proxy(name: &'static str, picks: &mut Picks<'_>) -> Value {
         (5, "mergeBackends", json!([{}])),
         (6, "mergeGateways", json!([true])),
         (4, "routingType", json!(["Pod", "Service"])),
-        (
-            3,
-            "telemetry",
-            json!([
-                {"tracing": {"provider": {"host": "a"}}},
-                {"accessLog": {"settings": [{
-                    "format": {"type": "Text", "text": "%EMIT_TIME%"},
-                    "sinks": [{"type": "File", "file": {"path": "/dev/null"}}],
-                }]}},
-            ]),
-        ),
+        (3, "telemetry", telemetry()),
     ] {
         if picks.chance(odds) {
             proxy[field] = picks.value(options);
         }
     }
     proxy
+}
+
+fn telemetry() -> Value {
+    let backends = json!([{"name": "nobody", "port": 80}, {"name": "app", "port": 80}]);
+    let sink = json!({"type": "OpenTelemetry", "openTelemetry": {"backendRefs": backends}});
+    json!([
+        {"tracing": {"provider": {"type": "Zipkin", "host": "a"}}, "metrics": {"sinks": [sink]}},
+        {"accessLog": {"settings": [{
+            "format": {"type": "Text", "text": "%EMIT_TIME%"},
+            "sinks": [{"type": "File", "file": {"path": "/dev/null"}}, sink],
+        }]}},
+    ])
 }
 
 pub(super) fn report(_: &'static str, picks: &mut Picks<'_>) -> Value {

@@ -141,6 +141,9 @@ impl<'a> Builder<'a> {
             ProtocolBody::Tcp => ListenerProtocol::Tcp(below),
             ProtocolBody::Udp => ListenerProtocol::Udp(below),
         };
+        for collector in body.tuning.collectors(&body.access_logs) {
+            self.upstreams.cluster(collector)?; // what is for one that cannot be spoken to is lost
+        }
         let access_logs = before.map(|listener| &listener.access_logs);
         let access_logs = access_logs.filter(|before| **before == body.access_logs);
         Ok(Listener {
@@ -152,7 +155,7 @@ impl<'a> Builder<'a> {
             client_certificate: self.certificate(body.client_certificate.as_ref())?,
             route_order: body.route_order,
             access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
-            tuning: Arc::default(), // which is for Envoys alone
+            tuning: Arc::clone(&body.tuning),
             routes,
             grpc_routes,
         })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{
     AccessLog, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin,
-    RouteOrder, TlsOptions, TlsServer,
+    RouteOrder, TlsOptions, TlsServer, Tuning,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +24,8 @@ pub(in crate::native) struct ListenerBody {
     pub(in crate::native) client_certificate: Option<Reference>,
     pub(in crate::native) route_order: RouteOrder,
     pub(in crate::native) access_logs: Arc<[AccessLog]>,
+    #[serde(default, skip_serializing_if = "Tuning::is_usual")]
+    pub(in crate::native) tuning: Arc<Tuning>,
 }
 
 /// What it speaks. Without a way to end TLS its handshakes fail.
@@ -71,6 +73,7 @@ impl ListenerBody {
             client_certificate: shown.map(|certificate| names::certificate(certificate.origin())),
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),
+            tuning: Arc::clone(&listener.tuning),
         }
     }
 

@@ -43,7 +43,9 @@ impl Served {
         });
         let ports = ports.collect();
         let routes = routes(&listeners, self.routes);
-        let asked = listeners.values().flat_map(|listener| listener.source.filters.clusters());
+        let asked = listeners.values().map(|made| &made.source).flat_map(|listener| {
+            listener.filters.clusters().chain(listener.tuning.collectors(&listener.access_logs))
+        });
         let clusters = routes.values().flat_map(MadeRoute::clusters).chain(asked).cloned().collect();
         Served { ports, listeners, routes, clusters }
     }

@@ -9,9 +9,9 @@ use crate::buffers::READ;
 use crate::error::ProxyError;
 use crate::exchange::{Downstream, Outgoing};
 
-/// Asks for a client, who may go meanwhile.
-pub(super) struct Asked<'d, D> {
-    down: &'d mut D,
+/// Asks for a client, who may go meanwhile, or for the proxy itself.
+pub(super) struct Asked<'d> {
+    down: Option<&'d mut dyn Downstream>,
     question: Bytes,
     head: Option<ResponseHead>,
     body: Vec<u8>,
@@ -29,8 +29,8 @@ pub(super) struct Answer {
     pub(super) trailers: Fields,
 }
 
-impl<'d, D: Downstream> Asked<'d, D> {
-    pub(super) fn new(down: &'d mut D, question: Bytes, limit: usize) -> Asked<'d, D> {
+impl<'d> Asked<'d> {
+    pub(super) fn new(down: Option<&'d mut dyn Downstream>, question: Bytes, limit: usize) -> Asked<'d> {
         Asked { down, question, head: None, body: Vec::new(), trailers: Fields::new(), limit, taken: 0 }
     }
 
@@ -41,7 +41,7 @@ impl<'d, D: Downstream> Asked<'d, D> {
     }
 }
 
-impl<D: Downstream> Downstream for Asked<'_, D> {
+impl Downstream for Asked<'_> {
     fn poll_body(&mut self, _: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         self.taken += 1;
         into.shared(std::mem::take(&mut self.question))?;
@@ -50,11 +50,11 @@ impl<D: Downstream> Downstream for Asked<'_, D> {
     }
 
     fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        self.down.poll_gone(cx)
+        self.down.as_mut().map_or(Poll::Pending, |down| down.poll_gone(cx))
     }
 
     fn is_deaf(&self) -> bool {
-        self.down.is_deaf()
+        self.down.as_ref().is_some_and(|down| down.is_deaf())
     }
 
     fn interim(&mut self, _: &ResponseHead) {}

@@ -1,0 +1,73 @@
+//! Which span a request is a part of, as the header `traceparent` says it.
+//!
+//! Source: W3C Trace Context, §3.2.
+
+use std::fmt;
+
+pub(super) const TRACEPARENT: &[u8] = b"traceparent";
+
+/// A span of a trace. Neither identifier is zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SpanContext {
+    pub(crate) trace: u128,
+    pub(crate) span: u64,
+    /// Whether it is told to a collector.
+    pub(crate) sampled: bool,
+}
+
+impl SpanContext {
+    /// None where the header means nothing. Later versions may say more, and are read as far as this one goes.
+    pub(super) fn read(header: &[u8]) -> Option<SpanContext> {
+        let mut parts = std::str::from_utf8(header).ok()?.split('-');
+        let mut number = |digits: usize| {
+            let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+            let part = parts.next().filter(|part| part.len() == digits && part.bytes().all(is_digit))?;
+            u128::from_str_radix(part, 16).ok()
+        };
+        let (version, trace, span, flags) = (number(2)?, number(32)?, number(16)?, number(2)?);
+        let is_valid = version != 0xff && trace != 0 && span != 0 && (version > 0 || parts.next().is_none());
+        is_valid.then_some(SpanContext { trace, span: span.try_into().ok()?, sampled: flags & 1 == 1 })
+    }
+}
+
+impl fmt::Display for SpanContext {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "00-{:032x}-{:016x}-{:02x}", self.trace, self.span, u8::from(self.sampled))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_header_is_read_by_the_letter() {
+        let (trace, span) = ("000000000000000000000000000000ab", "00000000000000cd");
+        let read = |header: String| SpanContext::read(header.as_bytes());
+        let known = |sampled| Some(SpanContext { trace: 0xab, span: 0xcd, sampled });
+        assert_eq!(read(format!("00-{trace}-{span}-03")), known(true));
+        assert_eq!(read(format!("01-{trace}-{span}-02-more")), known(false));
+        let sound = format!("00-{trace}-{span}-01");
+        for (right, wrong) in [
+            ("00-", "ff-"),
+            ("ab", "00"),
+            ("cd", "00"),
+            ("ab", "AB"),
+            ("ab", "a"),
+            ("-01", "-+1"),
+            ("-01", "-01-x"),
+        ] {
+            assert_eq!(read(sound.replace(right, wrong)), None, "{wrong} for {right}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_written_is_read(trace in 1..=u128::MAX, span in 1..=u64::MAX, sampled: bool) {
+            let context = SpanContext { trace, span, sampled };
+            prop_assert_eq!(SpanContext::read(context.to_string().as_bytes()), Some(context));
+        }
+    }
+}

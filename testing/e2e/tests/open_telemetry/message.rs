@@ -1,0 +1,69 @@
+//! Messages of Protocol Buffers, read by the numbers of their fields. The same numbers are asked of what Envoy sends, which so
+//! judges ours.
+
+use std::collections::BTreeMap;
+
+use portcullis_e2e::Told;
+
+/// A message, or any other value as its bytes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Message(Vec<u8>);
+
+impl Message {
+    /// That of a call; an empty one while it has not come whole.
+    pub(crate) fn of(call: &Told) -> Message {
+        let whole = call.body.split_first_chunk::<5>();
+        let whole =
+            whole.filter(|([_, length @ ..], rest)| u32::from_be_bytes(*length) as usize == rest.len());
+        Message(whole.map(|(_, message)| message.to_vec()).unwrap_or_default())
+    }
+
+    /// All values at the end of a path of fields.
+    pub(crate) fn all(&self, path: &[u64]) -> Vec<Message> {
+        let Some((wanted, below)) = path.split_first() else { return vec![self.clone()] };
+        let (mut rest, mut found) = (&self.0[..], Vec::new());
+        while !rest.is_empty() {
+            let key = varint(&mut rest);
+            let value = match key & 7 {
+                0 => varint(&mut rest).to_le_bytes().to_vec(),
+                1 => rest.split_off(..8).unwrap().to_vec(),
+                5 => rest.split_off(..4).unwrap().to_vec(),
+                _ => {
+                    let length = varint(&mut rest) as usize;
+                    rest.split_off(..length).unwrap().to_vec()
+                }
+            };
+            if key >> 3 == *wanted {
+                found.extend(Message(value).all(below));
+            }
+        }
+        found
+    }
+
+    fn bytes(&self, path: &[u64]) -> Vec<u8> {
+        self.all(path).pop().unwrap_or_default().0
+    }
+
+    pub(crate) fn text(&self, path: &[u64]) -> String {
+        String::from_utf8(self.bytes(path)).unwrap()
+    }
+
+    pub(crate) fn hex(&self, path: &[u64]) -> String {
+        self.bytes(path).iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    pub(crate) fn number(&self, path: &[u64]) -> u64 {
+        self.bytes(path).try_into().map_or(0, u64::from_le_bytes)
+    }
+
+    /// The texts of a list of `KeyValue`.
+    pub(crate) fn attributes(&self, path: &[u64]) -> BTreeMap<String, String> {
+        self.all(path).iter().map(|pair| (pair.text(&[1]), pair.text(&[2, 1]))).collect()
+    }
+}
+
+fn varint(rest: &mut &[u8]) -> u64 {
+    let last = rest.iter().position(|byte| byte & 0x80 == 0).unwrap();
+    let bytes = rest.split_off(..=last).unwrap();
+    bytes.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f))
+}
