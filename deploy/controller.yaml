@@ -1,16 +1,32 @@
+# Controllers that serve no traffic themselves. Every one gives Portcullis's own
+# proxies what they serve, and one of them writes.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: portcullis
   labels:
-    # The controller serves on the network of its node.
-    pod-security.kubernetes.io/enforce: privileged
+    pod-security.kubernetes.io/enforce: restricted
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: portcullis
   namespace: portcullis
+---
+# Where proxies take their configuration from.
+apiVersion: v1
+kind: Service
+metadata:
+  name: portcullis-xds
+  namespace: portcullis
+  labels:
+    app.kubernetes.io/name: portcullis
+spec:
+  selector:
+    app.kubernetes.io/name: portcullis
+  ports:
+    - name: xds
+      port: 18000
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -20,10 +36,7 @@ metadata:
   labels:
     app.kubernetes.io/name: portcullis
 spec:
-  replicas: 1
-  # Two processes cannot have one port of one node.
-  strategy:
-    type: Recreate
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: portcullis
@@ -33,32 +46,29 @@ spec:
         app.kubernetes.io/name: portcullis
     spec:
       serviceAccountName: portcullis
-      hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
-      terminationGracePeriodSeconds: 75
       containers:
         - name: portcullis
           image: portcullis:0.1.0
-          args: [controller, --node-address=$(HOST_IPS), --node=$(NODE_NAME)]
+          args: [controller, --data-plane=fleet, --engine=native, "--admin=0.0.0.0:9975", --image=portcullis:0.1.0]
           env:
-            - name: HOST_IPS
-              valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
-            - name: NODE_NAME
-              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          ports:
+            - {name: xds, containerPort: 18000}
+            - {name: admin, containerPort: 9975}
           readinessProbe:
-            httpGet: {host: 127.0.0.1, path: /readyz, port: 9975}
+            httpGet: {path: /readyz, port: admin}
             periodSeconds: 2
           livenessProbe:
-            httpGet: {host: 127.0.0.1, path: /livez, port: 9975}
+            httpGet: {path: /livez, port: admin}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            runAsUser: 65532
             capabilities:
               drop: [ALL]
-              add: [NET_BIND_SERVICE]
             seccompProfile:
               type: RuntimeDefault

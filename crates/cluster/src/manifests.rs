@@ -1,4 +1,4 @@
-//! The manifests in `deploy/`: they fit each other, and permit what the code does and no more.
+//! The manifests in `deploy/` of a controller that serves itself: they fit each other, and permit what the code does and no more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,12 +12,9 @@ type Permissions = BTreeMap<(String, String), BTreeSet<String>>;
 fn objects() -> Vec<Value> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
     let mut objects = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_some_and(|extension| extension == "yaml") {
-            let text = std::fs::read_to_string(&path).unwrap();
-            objects.extend(text.split("\n---\n").map(|text| serde_saphyr::from_str::<Value>(text).unwrap()));
-        }
+    for file in ["embedded/controller.yaml", "gateway-class.yaml", "rbac.yaml"] {
+        let text = std::fs::read_to_string(folder.join(file)).unwrap();
+        objects.extend(text.split("\n---\n").map(|text| serde_saphyr::from_str::<Value>(text).unwrap()));
     }
     objects
 }

@@ -24,7 +24,7 @@ use crate::{
 /// The class of `deploy/gateway-class.yaml`.
 pub const CLASS: &str = "portcullis";
 
-/// The class of `deploy/fleets/gateway-class.yaml`.
+/// The class of `deploy/envoy/gateway-class.yaml`.
 pub const ENVOY_CLASS: &str = "portcullis-envoy";
 
 /// Where a controller gives proxies what they serve.
@@ -34,16 +34,13 @@ const XDS_PORT: u16 = 18_000;
 const ACCOUNT: &str = "portcullis";
 
 impl Cluster {
-    /// Installs what `deploy/` holds beside the Deployment: namespace, ServiceAccount, rights, class. Returns a
+    /// Installs what a controller that serves itself needs beside its Deployment: namespace, ServiceAccount, rights, class. Returns a
     /// kubeconfig of the ServiceAccount, good for a day.
     ///
     /// # Errors
     /// When the API server refuses something.
     pub fn install_controller(&self) -> Result<PathBuf, Error> {
-        let mut apply = self.kubectl();
-        // Of all these, the Deployment alone carries the label.
-        apply.args(["apply", "--server-side", "--selector=!app.kubernetes.io/name", "--filename"]);
-        programs::output(apply.arg(node_program::root().join("deploy")))?;
+        self.deploy(&["embedded", "rbac.yaml", "gateway-class.yaml"])?;
         let mut create = self.kubectl();
         create.args(["create", "token", ACCOUNT, "--namespace", ACCOUNT, "--duration=24h"]);
         let token = programs::output(&mut create)?;
@@ -75,14 +72,22 @@ impl Cluster {
         command
     }
 
-    /// Installs what `deploy/fleets` holds beside the Deployment and its Service: rights and the class.
+    /// Installs what fleets need beyond that: rights, and the class of Envoys.
     ///
     /// # Errors
     /// When the API server refuses something.
     pub fn install_fleets(&self) -> Result<(), Error> {
+        self.deploy(&["envoy", "rbac-fleets.yaml"])
+    }
+
+    /// Applies parts of `deploy/` but for the Deployment and its Service, which alone carry the label.
+    fn deploy(&self, parts: &[&str]) -> Result<(), Error> {
         let mut apply = self.kubectl();
-        apply.args(["apply", "--server-side", "--selector=!app.kubernetes.io/name", "--filename"]);
-        programs::output(apply.arg(node_program::root().join("deploy/fleets"))).map(drop)
+        apply.args(["apply", "--server-side", "--selector=!app.kubernetes.io/name"]);
+        for part in parts {
+            apply.arg("--filename").arg(node_program::root().join("deploy").join(part));
+        }
+        programs::output(&mut apply).map(drop)
     }
 
     /// As [`Self::controller_command`], for fleets in pods of the cluster, of proxies of this engine (`envoy`, `native`).

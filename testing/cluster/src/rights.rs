@@ -10,7 +10,7 @@ use crate::{Error, audit::Asked, node_program};
 /// The manifest with the rights that every controller has.
 pub const CONTROLLER: &str = "deploy/rbac.yaml";
 /// The manifest with those that one has besides whose data planes are fleets.
-pub const FLEETS: &str = "deploy/fleets/rbac.yaml";
+pub const FLEETS: &str = "deploy/rbac-fleets.yaml";
 
 /// To do something with a resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

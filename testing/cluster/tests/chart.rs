@@ -69,9 +69,9 @@ fn a_release_is_what_the_plain_manifests_are() {
     if !portcullis_golang::is_usable() {
         return;
     }
-    let fleets = ["rbac.yaml", "fleets/rbac.yaml", "fleets/controller.yaml", "fleets/gateway-class.yaml"];
-    let native = ["rbac.yaml", "fleets/rbac.yaml", "fleets/native/controller.yaml", "gateway-class.yaml"];
-    let embedded = ["rbac.yaml", "controller.yaml", "gateway-class.yaml"];
+    let fleets = ["rbac.yaml", "rbac-fleets.yaml", "envoy/controller.yaml", "envoy/gateway-class.yaml"];
+    let native = ["rbac.yaml", "rbac-fleets.yaml", "controller.yaml", "gateway-class.yaml"];
+    let embedded = ["rbac.yaml", "embedded/controller.yaml", "gateway-class.yaml"];
     for (values, files) in
         [("", &fleets[..]), ("fleet: {engine: native}", &native), ("dataPlane: embedded", &embedded)]
     {

@@ -1,4 +1,4 @@
-//! What `deploy/fleets/rbac.yaml` allows is what fleets need, and no more.
+//! What `deploy/rbac-fleets.yaml` allows is what fleets need, and no more.
 
 use std::{
     collections::BTreeSet,

@@ -151,7 +151,7 @@ async fn prepared() -> Option<Stage> {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
         stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    let rights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/fleets/rbac.yaml");
+    let rights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/rbac-fleets.yaml");
     stage.cluster.apply(&fs::read_to_string(rights).unwrap()).unwrap();
     old_authority(&stage).await;
     let address = stage.cluster.network().address();

@@ -1,32 +1,17 @@
-# In the place of ../../controller.yaml: controllers that serve no traffic themselves. Every one gives Portcullis's own
-# proxies what they serve, and one of them writes.
+# In the place of ../controller.yaml: one controller that serves traffic itself, on the network of its node.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: portcullis
   labels:
-    pod-security.kubernetes.io/enforce: restricted
+    # The controller serves on the network of its node.
+    pod-security.kubernetes.io/enforce: privileged
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: portcullis
   namespace: portcullis
----
-# Where proxies take their configuration from.
-apiVersion: v1
-kind: Service
-metadata:
-  name: portcullis-xds
-  namespace: portcullis
-  labels:
-    app.kubernetes.io/name: portcullis
-spec:
-  selector:
-    app.kubernetes.io/name: portcullis
-  ports:
-    - name: xds
-      port: 18000
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -36,7 +21,10 @@ metadata:
   labels:
     app.kubernetes.io/name: portcullis
 spec:
-  replicas: 2
+  replicas: 1
+  # Two processes cannot have one port of one node.
+  strategy:
+    type: Recreate
   selector:
     matchLabels:
       app.kubernetes.io/name: portcullis
@@ -46,29 +34,32 @@ spec:
         app.kubernetes.io/name: portcullis
     spec:
       serviceAccountName: portcullis
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      terminationGracePeriodSeconds: 75
       containers:
         - name: portcullis
           image: portcullis:0.1.0
-          args: [controller, --data-plane=fleet, --engine=native, "--admin=0.0.0.0:9975", --image=portcullis:0.1.0]
+          args: [controller, --node-address=$(HOST_IPS), --node=$(NODE_NAME)]
           env:
+            - name: HOST_IPS
+              valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-          ports:
-            - {name: xds, containerPort: 18000}
-            - {name: admin, containerPort: 9975}
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {host: 127.0.0.1, path: /readyz, port: 9975}
             periodSeconds: 2
           livenessProbe:
-            httpGet: {path: /livez, port: admin}
+            httpGet: {host: 127.0.0.1, path: /livez, port: 9975}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            runAsNonRoot: true
-            runAsUser: 65532
             capabilities:
               drop: [ALL]
+              add: [NET_BIND_SERVICE]
             seccompProfile:
               type: RuntimeDefault
