@@ -6,6 +6,7 @@ use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 
+use crate::envoy::bootstrap;
 use crate::exit::{Failure, Outcome};
 use crate::lint;
 use crate::offline::Offline;
@@ -30,6 +31,9 @@ pub(crate) struct Check {
     /// Show notes as text too: what is worth knowing though nothing needs to change
     #[arg(long)]
     notes: bool,
+    /// Judge them for `run --envoy`, as is done anyway where a class names portcullis.dev/envoy-gateway-controller
+    #[arg(long)]
+    envoy: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -41,7 +45,11 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, Failure> {
-        let offline = Offline::read(&self.paths);
+        let offline = if self.envoy {
+            Offline::read_for(bootstrap::engine(), &self.paths)
+        } else {
+            Offline::read(&self.paths)
+        };
         let found = findings(&offline, Timestamp::now().as_second());
         match self.output {
             Format::Text => output::print(&text(&found, self.notes, offline.written(), Paint::stdout()))?,

@@ -8,12 +8,13 @@ pub(crate) mod sample;
 
 use std::path::PathBuf;
 
-use portcullis_api::{Diagnostic, FieldPath, Object};
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_files::Sources;
-use portcullis_resolve::{Engine, Resolver};
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
 use portcullis_store::{Change, Store};
 
 use crate::controller::AccessOptions;
+use crate::envoy::bootstrap;
 use crate::exit::Failure;
 use consequences::without_consequences;
 use references::References;
@@ -36,17 +37,23 @@ impl Offline {
         if access.is_given() { cluster::read(access) } else { Ok(Self::read(paths)) }
     }
 
-    /// Reads files and folders.
+    /// Reads files and folders, for the engine that their classes name.
     pub(crate) fn read(paths: &[PathBuf]) -> Self {
-        Self::read_for(Engine::native_from_files(), paths)
+        Self::read_by(paths, |store| {
+            if names_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
+        })
     }
 
     /// Reads files and folders that an engine is to serve.
     pub(crate) fn read_for(engine: Engine, paths: &[PathBuf]) -> Self {
+        Self::read_by(paths, |_| engine)
+    }
+
+    fn read_by(paths: &[PathBuf], engine: impl FnOnce(&Store) -> Engine) -> Self {
         let loaded = portcullis_files::load(paths);
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
-        let resolver = Resolver::new(engine.assuming_bound(), &store);
+        let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
         Self { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver }
     }
 
@@ -73,4 +80,11 @@ impl Offline {
         let resolved = resolved.into_iter().map(|found| references.explain(self.sources.place(found)));
         self.refusals.iter().cloned().chain(resolved).collect()
     }
+}
+
+/// Whether a GatewayClass asks for Envoy.
+fn names_envoy(store: &Store) -> bool {
+    store.list(Kind::GatewayClass).any(|class| {
+        matches!(class, Object::GatewayClass(class) if class.spec.controller_name.as_str() == ENVOY_CONTROLLER)
+    })
 }

@@ -67,7 +67,7 @@ fn gather(folder: &Path, root: &Path, files: &mut BTreeSet<String>) {
 
 /// What `check` says and the table does not know; and that it says anything, where nothing is served.
 fn found(example: &Example, file: &Path) -> Vec<String> {
-    let output = program::output(["check", "-o", "json", file.to_str().unwrap()]);
+    let output = program::output(["check", "--envoy", "-o", "json", file.to_str().unwrap()]);
     let said: Value = serde_json::from_slice(&output.stdout).unwrap();
     let findings = said["diagnostics"].as_array().unwrap();
     let graver = findings.iter().filter(|finding| finding["severity"] != "info");

@@ -8,12 +8,13 @@ use portcullis_cluster::addresses::shown;
 use portcullis_cluster::{Batch, Feed, Problem, Seen, Subject};
 use portcullis_files::Sources;
 use portcullis_model::UpstreamScope;
-use portcullis_resolve::{Engine, Resolver};
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Resolver, Source};
 use portcullis_store::{Change, Report, Store};
 use tokio::time::timeout;
 
-use super::Offline;
+use super::{Offline, names_envoy};
 use crate::controller::AccessOptions;
+use crate::envoy::bootstrap;
 use crate::exit::Failure;
 use crate::signals;
 
@@ -26,10 +27,19 @@ pub(super) fn read(access: &AccessOptions) -> Result<Offline, Failure> {
     let mut store = Store::new();
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allotted));
+    let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
+    Ok(Offline { store, sources: Sources::default(), refusals: Vec::new(), resolver })
+}
+
+/// What serves a cluster, as far as its objects tell. Gateways of fleets too are looked at by the addresses that they have.
+fn engine(store: &Store) -> Engine {
     // What the controller is told with --allow-backend is not known here.
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-    let resolver = Resolver::new(Engine::native_in_cluster(scope).assuming_bound(), &store);
-    Ok(Offline { store, sources: Sources::default(), refusals: Vec::new(), resolver })
+    if !names_envoy(store) {
+        return Engine::native_in_cluster(scope);
+    }
+    let source = Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]);
+    Engine { source, placement: Placement::Machine, ..bootstrap::judging(Engine::envoy_fleets(scope)) }
 }
 
 /// The first batch that is whole, or what kept it from coming.
@@ -101,5 +111,16 @@ mod tests {
         }
         assert!(allotted(&seen(Kind::ListenerSet, status)).is_none());
         assert!(allotted(&seen(Kind::Gateway, json!({}))).is_none());
+    }
+
+    #[test]
+    fn classes_of_envoy_are_ours_too() {
+        let (offline, _) = Offline::of(&format!(
+            "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata: {{name: e}}\n\
+             spec: {{controllerName: {ENVOY_CONTROLLER}}}\n"
+        ));
+        let resolver = Resolver::new(engine(&offline.store), &offline.store);
+        let judged: Vec<&ObjectKey> = resolver.resolved().statuses.keys().collect();
+        assert_eq!(judged, [&ObjectKey::new(Kind::GatewayClass, "", "e")]);
     }
 }

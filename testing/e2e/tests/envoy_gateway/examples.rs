@@ -27,6 +27,8 @@ const QUICKLY: &[Ask] = &[QUICK];
 const QUICK: Ask = Http(80, "www.example.com", "/", "default/backend");
 
 const ACCESS_LOG: &str = "PC0352 spec.telemetry.accessLog";
+/// What its documentation installs by a chart.
+const NO_COLLECTOR: &str = "PC0362 spec.telemetry";
 const METRICS: &str = "PC0352 spec.telemetry.metrics";
 const TRACING: &str = "PC0352 spec.telemetry.tracing";
 /// `host` and the like, which Envoy Gateway has deprecated itself.
@@ -47,10 +49,9 @@ const fn alone(file: &'static str, asks: &'static [Ask]) -> Example {
 /// All of them.
 pub(crate) const EXAMPLES: &[Example] = &[
     quick("admin-console-config.yaml", &[OWN_CONFIGURATION]),
-    quick("kubernetes/accesslog/als-accesslog.yaml", &[ACCESS_LOG]),
+    quick("kubernetes/accesslog/als-accesslog.yaml", &[NO_COLLECTOR]),
     quick("kubernetes/accesslog/disable-accesslog.yaml", &[]),
-    // Portcullis's own data plane lacks the operator; Envoy has it.
-    quick("kubernetes/accesslog/json-accesslog.yaml", &["PC0361 spec.telemetry.accessLog"]),
+    quick("kubernetes/accesslog/json-accesslog.yaml", &[]),
     // Its class names the EnvoyProxy of another example.
     Example {
         asks: &[],
