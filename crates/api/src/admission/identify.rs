@@ -2,7 +2,9 @@
 
 use serde_json::{Map, Value};
 
-use super::rules::{KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND, VERSION_NOT_SERVED};
+use super::rules::{
+    GUARD_WITHOUT_EFFECT, KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND, VERSION_NOT_SERVED,
+};
 use crate::{
     diagnostic::{Diagnostic, Document},
     field_path::FieldPath,
@@ -81,6 +83,8 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
         |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {of_group} is not read"));
     Box::new(if let Some(name) = nearest(kind, names_in(group)) {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
+    } else if (group, kind) == (ENVOY_GATEWAY, "SecurityPolicy") {
+        found(&GUARD_WITHOUT_EFFECT)
     } else if OUR_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)

@@ -34,7 +34,8 @@ const TRACING: &str = "PC0352 spec.telemetry.tracing";
 /// `host` and the like, which Envoy Gateway has deprecated itself.
 const SUPERSEDED: &str = "PC0357 spec.telemetry";
 const OWN_CONFIGURATION: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
-const SECURITY_POLICY: &str = "PC0202 SecurityPolicy of group gateway.envoyproxy.io is not read";
+/// With which nothing is served.
+pub(crate) const SECURITY_POLICY: &str = "PC0253 SecurityPolicy of group gateway.envoyproxy.io is not read";
 
 /// An example that is applied to the quick start, whose route serves on.
 const fn quick(file: &'static str, lacks: &'static [&'static str]) -> Example {
@@ -102,9 +103,9 @@ pub(crate) const EXAMPLES: &[Example] = &[
     Example {
         after: &["kubernetes/grpc-routing.yaml"],
         lacks: &[SECURITY_POLICY],
-        ..alone("kubernetes/jwt/grpc-jwt.yaml", CALL)
+        ..alone("kubernetes/jwt/grpc-jwt.yaml", &[])
     },
-    quick("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY]),
+    Example { asks: &[], ..quick("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY]) },
     alone(
         "kubernetes/merged-gateways.yaml",
         &[
