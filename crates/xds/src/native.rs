@@ -22,6 +22,7 @@ use std::fmt;
 pub use assembly::Assembly;
 pub use translator::NativeTranslator;
 
+use crate::Resource;
 #[cfg(doc)]
 use crate::ResourceType;
 
@@ -34,6 +35,14 @@ pub struct Received {
     pub version: String,
     /// Its content. That of a secret holds a key.
     pub body: Vec<u8>,
+}
+
+impl From<&Resource> for Received {
+    /// A resource as it would come.
+    fn from(resource: &Resource) -> Received {
+        let (name, version) = (resource.name.to_string(), resource.version.to_string());
+        Received { name, version, body: resource.body.value.clone() }
+    }
 }
 
 impl fmt::Debug for Received {

@@ -11,6 +11,7 @@
     reason = "a target fails by panicking"
 )]
 
+mod assembly;
 mod chunks;
 mod client_hello;
 mod edits;
@@ -32,7 +33,8 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 11] = [
+    Target { name: "assembly", body: assembly::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
     Target { name: "edits", body: edits::run },

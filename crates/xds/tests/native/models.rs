@@ -40,12 +40,7 @@ pub(crate) fn written(model: &Arc<Model>) -> Vec<Typed> {
 }
 
 pub(crate) fn all(snapshot: &Snapshot) -> Vec<Typed> {
-    let typed = |kind: ResourceType| {
-        snapshot.of(kind).map(move |resource| {
-            let (name, version) = (resource.name.to_string(), resource.version.to_string());
-            (kind, Received { name, version, body: resource.body.value.clone() })
-        })
-    };
+    let typed = |kind| snapshot.of(kind).map(move |resource| (kind, Received::from(&**resource)));
     ResourceType::NATIVE.into_iter().flat_map(typed).collect()
 }
 

@@ -1,0 +1,44 @@
+//! What a proxy of a fleet is sent, or finds in its cache: no body makes it panic, and what it puts together lacks nothing that
+//! it leads to.
+//!
+//! The first byte chooses a resource of the quick start. The rest takes the place of its body, or, after an odd second byte, is
+//! written over that body at the place that the third byte says, which keeps most of it sound.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+use portcullis_resolve::{Engine, resolve};
+use portcullis_store::{Change, Store};
+use portcullis_xds::ResourceType;
+use portcullis_xds::native::{Assembly, NativeTranslator, Received};
+
+static SOUND: LazyLock<Vec<(ResourceType, Received)>> = LazyLock::new(|| {
+    let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/quickstart");
+    let mut store = Store::new();
+    store.apply(portcullis_files::load(&[files]).objects.into_iter().map(Change::Put));
+    let model = resolve(&store, &Engine::native_from_files().assuming_bound()).model;
+    let snapshot = NativeTranslator::new().update(&model).clone();
+    let of_kind = |kind| snapshot.of(kind).map(move |resource| (kind, Received::from(&**resource)));
+    ResourceType::NATIVE.into_iter().flat_map(of_kind).collect()
+});
+
+pub(crate) fn run(bytes: &[u8]) {
+    let [which, how, place, rest @ ..] = bytes else { return };
+    let (kind, mut changed) = SOUND[usize::from(*which) % SOUND.len()].clone();
+    let length = changed.body.len();
+    let from = usize::from(*place) * length / 256;
+    let replaced = if how % 2 == 1 { from..length.min(from + rest.len()) } else { 0..length };
+    changed.body.splice(replaced, rest.iter().copied());
+    let mut assembly = Assembly::new();
+    for (kind, sound) in &*SOUND {
+        assert_eq!(assembly.apply(*kind, vec![sound.clone()], &[]), []);
+    }
+    let before = assembly.model().expect("the quick start is whole");
+    let refused = assembly.apply(kind, vec![changed], &[]);
+    let model = assembly.model().expect("what was whole is served on");
+    assert!(refused.is_empty() || model.ports == before.ports, "what is refused changes nothing");
+    let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
+    for key in routes.flat_map(|route| &route.rules).flat_map(|rule| rule.clusters()) {
+        assert!(model.clusters.contains_key(key) && model.endpoints.contains_key(&key.endpoints), "{key}");
+    }
+}
