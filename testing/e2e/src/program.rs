@@ -10,23 +10,25 @@ use std::time::{Duration, Instant};
 
 use crate::{http, ports};
 
-/// The built binary. `PORTCULLIS_E2E_PROFILE=dev` takes the development build, which compiles faster.
+/// The release build, or the one that `PORTCULLIS_PROGRAM` names, as for tests in clusters.
 pub fn binary() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(build)
 }
 
 fn build() -> PathBuf {
-    let profile = std::env::var("PORTCULLIS_E2E_PROFILE").unwrap_or_else(|_| "release".to_owned());
+    if let Some(named) = std::env::var_os("PORTCULLIS_PROGRAM") {
+        return named.into();
+    }
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let built = Command::new(cargo)
-        .args(["build", "--quiet", "--locked", "--package", "portcullis", "--profile", &profile])
+        .args(["build", "--quiet", "--locked", "--package", "portcullis", "--release"])
         .current_dir(root())
         .status()
         .expect("cargo starts");
     assert!(built.success(), "the program does not build");
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    target.join(if profile == "dev" { "debug" } else { &profile }).join("portcullis")
+    target.join("release/portcullis")
 }
 
 /// The workspace's root.
