@@ -22,7 +22,7 @@ async fn since(stage: &Stage) -> Value {
 }
 
 /// A Gateway of the native class is served by pods of our own program, which need no bootstrap; no client notices that
-/// the controller is killed, that another takes its place, or that the pods are replaced.
+/// the controller is killed, that another takes its place, or that the pods are replaced and scaled.
 #[tokio::test(flavor = "multi_thread")]
 async fn our_own_proxies_serve_a_gateway_whatever_becomes_of_controller_and_pods() {
     let Some(mut stage) = Stage::of_fleets("native", ENGINE).await else { return };
@@ -47,14 +47,7 @@ async fn our_own_proxies_serve_a_gateway_whatever_becomes_of_controller_and_pods
     stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     assert_eq!(since(&stage).await, programmed, "the Gateway was said not to be served meanwhile");
 
-    // Another number of threads needs other pods.
-    let before = stage.deployments().get(&name).await.unwrap().metadata.generation;
-    stage.cluster.apply(&proxy(2)).unwrap();
-    eventually("the Deployment is another", async || {
-        (stage.deployments().get(&name).await.unwrap().metadata.generation != before).then_some(())
-    })
-    .await;
-    stage.rolled_out(&name, 2).await;
+    stage.replace_and_scale(&name).await;
     let (wrong, right) = visitor.end().await;
     eprintln!("{right} requests");
     assert_eq!(wrong, Vec::<String>::new());

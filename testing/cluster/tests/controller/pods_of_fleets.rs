@@ -54,6 +54,18 @@ impl Stage {
         Api::namespaced(self.client.clone(), SITE)
     }
 
+    /// Has the two pods of a Deployment replaced, for another number of threads needs others; then three of them, then one.
+    pub(crate) async fn replace_and_scale(&self, name: &str) {
+        let generation = async || self.deployments().get(name).await.unwrap().metadata.generation;
+        for replicas in [2, 3, 1] {
+            let before = generation().await;
+            self.cluster.apply(&proxy(2).replace("replicas: 2", &format!("replicas: {replicas}"))).unwrap();
+            eventually("the Deployment is another", async || (generation().await != before).then_some(()))
+                .await;
+            self.rolled_out(name, replicas).await;
+        }
+    }
+
     /// Waits until every pod of a Deployment is a new one, and those before are gone.
     pub(crate) async fn rolled_out(&self, name: &str, replicas: usize) {
         let is_so = |deployment: Option<&Deployment>| {
@@ -106,7 +118,7 @@ spec:
     )
 }
 
-/// A Gateway has pods and a load balancer that leads to them; they are replaced without a failed request; they go with
+/// A Gateway has pods and a load balancer that leads to them; they are replaced and scaled without a failed request; they go with
 /// it; and what is somebody else's is left alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_is_served_by_pods_that_come_and_go_with_it() {
@@ -129,15 +141,8 @@ async fn a_gateway_is_served_by_pods_that_come_and_go_with_it() {
     assert_eq!(made.labels.unwrap()["team"], "edge");
     assert_eq!(made.annotations.unwrap()["a"], "b");
 
-    // Another number of threads needs other pods.
     let visitor = Visitor::start(&address, BYSTANDER);
-    let before = stage.deployments().get(&name).await.unwrap().metadata.generation;
-    stage.cluster.apply(&proxy(2)).unwrap();
-    eventually("the Deployment is another", async || {
-        (stage.deployments().get(&name).await.unwrap().metadata.generation != before).then_some(())
-    })
-    .await;
-    stage.rolled_out(&name, 2).await;
+    stage.replace_and_scale(&name).await;
     let (wrong, right) = visitor.end().await;
     eprintln!("{right} requests");
     assert_eq!(wrong, Vec::<String>::new());
