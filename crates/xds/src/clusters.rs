@@ -28,7 +28,7 @@ use serde_json::Value;
 use crate::json::JsonError;
 use crate::names;
 use crate::resource::Resource;
-use crate::routes::UsedCluster;
+use crate::routes::{UsedCluster, usual_retries};
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, number, same_stream, transport_socket};
 use crate::{endpoints, tls};
@@ -68,7 +68,12 @@ pub(crate) fn resource(
         }
     }
     let protocol = used.cluster.key.protocol;
-    if let Some(options) = http_options(protocol, used.cluster.tls.is_some()) {
+    if used.retries {
+        // To logs and metrics it is the same backend as without.
+        cluster.alt_stat_name = names::cluster(&used.cluster, used.client.as_deref(), false).to_string();
+    }
+    if let Some(mut options) = http_options(protocol, used.cluster.tls.is_some()) {
+        options.retry_policy = used.retries.then(usual_retries);
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     if let Some(wanted) = &used.cluster.tls {
@@ -95,7 +100,12 @@ pub fn static_cluster(
     settings: &Settings,
 ) -> Result<Value, JsonError> {
     let client = cluster.tls.as_ref().and_then(|tls| tls.identity.clone());
-    let used = UsedCluster { cluster: Arc::clone(cluster), client, statistics: Statistics::default() };
+    let used = UsedCluster {
+        cluster: Arc::clone(cluster),
+        client,
+        statistics: Statistics::default(),
+        retries: false,
+    };
     resource(&name.into(), &used, named, settings).json_with_keys()
 }
 

@@ -52,11 +52,14 @@ pub(crate) fn endpoints(key: &EndpointsKey) -> Arc<str> {
     key.to_string().into()
 }
 
-/// A backend as it is spoken to by listeners that show a certificate to it.
-pub(crate) fn cluster(cluster: &Cluster, client: Option<&Certificate>) -> Arc<str> {
+/// A backend as it is spoken to by listeners that show a certificate to it, with a policy of retries or without.
+pub(crate) fn cluster(cluster: &Cluster, client: Option<&Certificate>, retries: bool) -> Arc<str> {
     let mut name = cluster.key.to_string();
     if let Some(client) = client.filter(|_| cluster.tls.is_some()) {
         let _ = write!(name, "?client={}", client.origin());
+    }
+    if retries {
+        name.push_str("?retries");
     }
     name.into()
 }

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Model, Origin, Statistics,
+    Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Model, Origin, Rule, Statistics,
     WeightedBackend,
 };
 
@@ -40,6 +40,7 @@ pub(crate) use hosts::{domain, patterns};
 pub(crate) use known::HOSTS;
 pub(crate) use known::KnownHosts;
 pub(crate) use matching::{is_call, pattern_expression as path_pattern};
+pub(crate) use retry::usual as usual_retries;
 pub(crate) use rule::formatted;
 pub(crate) use source::{Instead, Source};
 pub(crate) use table::Scheme;
@@ -52,6 +53,8 @@ pub(crate) struct UsedCluster {
     pub(crate) client: Option<Arc<Certificate>>,
     /// What is counted of it.
     pub(crate) statistics: Statistics,
+    /// Whether it has the policy of retries of rules that have none.
+    pub(crate) retries: bool,
 }
 
 /// The clusters that something leads to, by name.
@@ -135,16 +138,20 @@ impl<'m> Upstreams<'m> {
 
     /// The name of a cluster as a listener that shows this certificate speaks to it.
     pub(crate) fn cluster(&self, key: &ClusterKey, client: Option<&Arc<Certificate>>) -> String {
+        self.variant(key, client, false)
+    }
+
+    fn variant(&self, key: &ClusterKey, client: Option<&Arc<Certificate>>, retries: bool) -> String {
         let Some(cluster) = self.model.clusters.get(key) else {
             self.lacks.set(true);
             return names::ABSENT.to_owned();
         };
         let own = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         let client = own.or(client);
-        let name = names::cluster(cluster, client.map(|client| &**client));
+        let name = names::cluster(cluster, client.map(|client| &**client), retries);
         let shown = client.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
-        let used = UsedCluster { cluster: Arc::clone(cluster), client: shown, statistics };
+        let used = UsedCluster { cluster: Arc::clone(cluster), client: shown, statistics, retries };
         self.used.borrow_mut().insert(Arc::clone(&name), used);
         name.to_string()
     }
@@ -174,5 +181,10 @@ pub(crate) struct Site<'m> {
 impl Site<'_> {
     pub(crate) fn cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.cluster(key, self.listener.client_certificate.as_ref())
+    }
+
+    /// The same for the requests of a rule.
+    fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
+        self.upstreams.variant(key, self.listener.client_certificate.as_ref(), retry::is_usual(rule))
     }
 }

@@ -103,6 +103,7 @@ pub(super) fn manager(
         access_log: access_log::of(listeners, Site::Requests, upstreams),
         upgrade_configs: vec![upgrade("websocket")],
         tracing: tracing::of(listeners, upstreams),
+        http3_protocol_options: matches!(over, Over::Quic(_)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
         ..read(settings)
     };
@@ -120,6 +121,7 @@ pub(super) fn misdirected(
         codec_type: CodecType::Http3.into(),
         stat_prefix: "http".to_owned(),
         route_specifier: Some(RouteSpecifier::RouteConfig(nothing_but(421))),
+        http3_protocol_options: Some(http3(settings)),
         http_filters: vec![filters::router(listeners, upstreams)],
         access_log: access_log::of(listeners, Site::Requests, upstreams),
         ..read(settings)
@@ -192,14 +194,18 @@ fn read(settings: &Settings) -> HttpConnectionManager {
             allow_connect: true,
             ..Http2ProtocolOptions::default()
         }),
-        http3_protocol_options: Some(Http3ProtocolOptions {
-            quic_protocol_options: Some(quic::limits(settings)),
-            allow_extended_connect: true,
-            ..Http3ProtocolOptions::default()
-        }),
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),
         local_reply_config: Some(local_replies()),
         ..HttpConnectionManager::default()
+    }
+}
+
+/// Only where it is spoken: Envoy warns of extended CONNECT with each listener that has it.
+fn http3(settings: &Settings) -> Http3ProtocolOptions {
+    Http3ProtocolOptions {
+        quic_protocol_options: Some(quic::limits(settings)),
+        allow_extended_connect: true,
+        ..Http3ProtocolOptions::default()
     }
 }
 

@@ -1,4 +1,7 @@
 //! What is tried again.
+//!
+//! Most rules say nothing of it. Their policy stands at the cluster: at each route it would be half of a table, and a third of
+//! the time in which Envoy takes a change. A cluster's policy wins over a route's, so that other rules have a cluster without.
 
 use std::time::Duration;
 
@@ -7,25 +10,40 @@ use envoy_types::pb::envoy::config::route::v3::retry_policy::{
     RetryBackOff, RetryHostPredicate, retry_host_predicate,
 };
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
-use portcullis_model::{Retry, Timeouts};
+use portcullis_model::{Retry, Rule, Timeouts};
 
 use crate::values::{any, duration, number};
 
 /// What is tried again in any case: connections that could not be made, and requests that a backend refused unprocessed.
 const UNPROCESSED: &str = "connect-failure,refused-stream";
 
-/// How often an endpoint is drawn that was not tried before.
-const DRAWS: i64 = 5;
+/// How often Envoy draws for an endpoint that was not tried before. The one that has just failed has the fewest requests, and so
+/// is drawn most: of two, three times in four.
+const DRAWS: i64 = 50;
 
-/// What Envoy does unless it is told otherwise, which is not said: every route has a policy, and large tables take time.
+/// What Envoy does unless it is told otherwise, which is not said.
 const ENVOYS_ATTEMPTS: u32 = 1;
 const ENVOYS_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The longest pause, in bases; Envoy's own is the same.
 const LONGEST: u32 = 10;
 
-/// The policy of a rule. Without `retry` a connection that cannot be made is followed by one to another endpoint.
-pub(super) fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
+/// Whether a rule's policy is [`usual`].
+pub(super) fn is_usual(rule: &Rule) -> bool {
+    rule.retry.is_none() && rule.timeouts.backend_request.is_none()
+}
+
+/// A connection that cannot be made is followed by one to another endpoint.
+pub(crate) fn usual() -> RetryPolicy {
+    policy(None, &Timeouts::default())
+}
+
+/// The policy of a rule's routes, unless its clusters have it.
+pub(super) fn own(rule: &Rule) -> Option<RetryPolicy> {
+    (!is_usual(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
+}
+
+fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     let (attempts, codes, backoff) = match retry {
         None => (1, &[][..], Retry::DEFAULT_BACKOFF),
         Some(retry) => (retry.attempts, &*retry.codes, retry.backoff),

@@ -106,7 +106,7 @@ fn single(
     let (mut request, response) = changes(&rule.filters, &backend.filters);
     request.take_host();
     let mut action = action(rule, ordered, &backend.filters, site);
-    action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, site)));
+    action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, site)));
     action.host_rewrite_specifier =
         host(&rule.filters, &backend.filters).map(HostRewriteSpecifier::HostRewriteLiteral);
     Route {
@@ -131,7 +131,7 @@ fn weighted(
         let (mut request, response) = changes(&rule.filters, &backend.filters);
         request.take_host();
         ClusterWeight {
-            name: cluster(&backend.target, site),
+            name: cluster(&backend.target, rule, site),
             weight: Some(number(backend.weight)),
             request_headers_to_add: request.to_add(),
             request_headers_to_remove: request.to_remove(),
@@ -160,7 +160,7 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         // Envoy's own default is 15 s; nothing asked for means no bound.
         timeout: Some(duration(rule.timeouts.request.unwrap_or_default())),
-        retry_policy: Some(retry::policy(rule.retry.as_ref(), &rule.timeouts)),
+        retry_policy: retry::own(rule),
         request_mirror_policies: rule.mirrors().map(|mirror| mirror::policy(mirror, site)).collect(),
         regex_rewrite,
         ..RouteAction::default()
@@ -186,9 +186,9 @@ fn host(rule: &[Filter], backend: &[Filter]) -> Option<String> {
 }
 
 /// The name of the cluster that a share goes to.
-fn cluster(target: &Target, site: &Site<'_>) -> String {
+fn cluster(target: &Target, rule: &Rule, site: &Site<'_>) -> String {
     match target {
-        Target::Cluster(key) => site.cluster(key),
+        Target::Cluster(key) => site.backend(key, rule),
         Target::Fail(failure) if failure.status == 503 => names::NO_ENDPOINTS.to_owned(),
         Target::Fail(_) => names::ABSENT.to_owned(),
     }

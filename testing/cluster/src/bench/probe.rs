@@ -16,6 +16,10 @@ use tokio::sync::mpsc;
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// The pause between two requests. Without one the client, the proxy and the backend keep a core busy, and what is measured is
+/// how long the others wait for the second. It adds to the times that are seen.
+const PAUSE: Duration = Duration::from_micros(500);
+
 /// What is answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Said {
@@ -61,6 +65,7 @@ impl Probe {
                     // Nobody listens any more when the measurement has ended.
                     let _ = changed.send(Change { said, at: Instant::now() });
                 }
+                thread::sleep(PAUSE);
             }
         });
         Self { ends, answers, thread: Some(thread), changes }

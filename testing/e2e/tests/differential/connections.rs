@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::{files, manifests, ports};
+use portcullis_e2e::{Backend, files, manifests, ports};
 use serde_json::Value;
 
 use crate::{ENVOY, NATIVE, engines, gate};
@@ -82,5 +82,24 @@ fn many_requests_are_retried_at_once() {
         let ask = move || http::get((ip, port).into(), "a.test", "/").map(|answer| answer.status).ok();
         let asking = [(); MANY].map(|()| std::thread::spawn(ask));
         assert_eq!(asking.map(|asked| asked.join().unwrap()), [Some(200); MANY], "{ip}");
+    }
+}
+
+/// Semantics 2.7: without `retry` a connection that cannot be made is followed by one to another endpoint, and with
+/// `attempts: 0` by none, though both rules have one backend.
+#[test]
+fn an_endpoint_that_is_not_there_is_followed_by_another_unless_the_rule_says_no() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
+    let once =
+        "  - {matches: [{path: {value: /once}}], retry: {attempts: 0}, backendRefs: [{name: a, port: 80}]}\n";
+    let two =
+        manifests::service("a", backend.address.port()).replace("\"]}]", "\"]}, {addresses: [127.0.0.9]}]");
+    fs::write(folder.path().join("all.yaml"), manifests::http(port) + once + &two).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    for ip in [NATIVE, ENVOY] {
+        let status = |path| http::get((ip, port).into(), "a.test", path).unwrap().status;
+        assert_eq!((0..50).map(|_| status("/once")).find(|status| *status != 200), Some(503), "{ip}");
+        assert_eq!((0..50).map(|_| status("/")).find(|status| *status != 200), None, "{ip}");
     }
 }
