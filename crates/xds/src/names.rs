@@ -4,7 +4,9 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use portcullis_model::{BindAddress, Certificate, Cluster, EndpointsKey, ListenerId, Origin, Transport};
+use portcullis_model::{
+    BindAddress, Certificate, ClientMode, Cluster, EndpointsKey, Listener, ListenerId, Origin, Transport,
+};
 
 /// A cluster without endpoints: what is sent there is answered with 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
@@ -32,9 +34,13 @@ pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
     format!("{}/http", listener(address)).into()
 }
 
-/// The table of a listener over TLS.
-pub(crate) fn tls_routes(address: &BindAddress, id: &ListenerId) -> Arc<str> {
-    format!("{}/{}", listener(address), full(id)).into()
+/// The table of a listener over TLS. A connection stays with the table that it began with, so the name says for which hosts and
+/// clients that is: one that was made for another hostname, or before certificates were demanded, reaches no newer route.
+pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
+    let clients = of.protocol.tls().and_then(|server| server.clients.as_ref());
+    let is_guarded = clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
+    let guard = if is_guarded { "?guarded" } else { "" };
+    format!("{}/{}/{}{guard}", listener(address), full(&of.id), of.hostname).into()
 }
 
 /// A listener, whoever owns it.

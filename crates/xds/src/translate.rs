@@ -212,7 +212,7 @@ fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, MadeFrom, boo
     let hostnames: Vec<HostPattern> = over_tls.iter().map(|listener| listener.hostname.clone()).collect();
     for listener in over_tls {
         let made_from = MadeFrom { listeners: vec![Arc::clone(listener)], others: hostnames.clone() };
-        tables.push((names::tls_routes(address, &listener.id), made_from, true));
+        tables.push((names::tls_routes(address, listener), made_from, true));
     }
     tables
 }

@@ -300,7 +300,7 @@ fn errors_of_the_service_and_of_the_gateway_are_grpc_statuses() {
 fn a_long_stream_costs_no_memory() {
     const MESSAGE: usize = 64 << 10;
     // A development build of the program takes its time.
-    let slow = portcullis_e2e::program::binary().ends_with("debug/portcullis");
+    let slow = program::binary().ends_with("debug/portcullis");
     let long = if slow { 256 << 20 } else { 1 << 30 };
     run(async {
         let port = ports::free();

@@ -93,7 +93,7 @@ impl Site<'_> {
     fn requests(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
         let chain = named(names::full(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
-        let table = names::tls_routes(self.address, &listener.id);
+        let table = names::tls_routes(self.address, listener);
         let over = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
             (ListenerProtocol::Http3(_), Some(port)) => Over::TlsBesideQuic(server, port),
             _ => Over::Tls(server),

@@ -82,7 +82,7 @@ fn requests(
     upstreams: &Upstreams<'_>,
 ) -> FilterChain {
     let beside = BindAddress { transport: Transport::Tcp, ..*address };
-    let table = names::tls_routes(&beside, &listener.id);
+    let table = names::tls_routes(&beside, listener);
     let manager = http::manager(&table, &Over::Quic(server), &[listener], upstreams, settings);
     ended(listener, manager, server)
 }

@@ -9,16 +9,16 @@ use serde_json::{Value, json};
 
 use crate::resources::choose;
 
-/// Mostly none, else one or two.
-pub(crate) fn filters(random: &mut Rng) -> Vec<Value> {
+/// Mostly none, else one or two. Refusals say whose filter has asked.
+pub(crate) fn filters(random: &mut Rng, whose: &str) -> Vec<Value> {
     let count = if random.u8(..6) == 0 { random.usize(1..3) } else { 0 };
-    (0..count).map(|_| filter(random)).collect()
+    (0..count).map(|_| filter(random, whose)).collect()
 }
 
-fn filter(random: &mut Rng) -> Value {
+fn filter(random: &mut Rng, whose: &str) -> Value {
     let mut some = |names: &[&str]| names.iter().copied().filter(|_| random.bool()).collect::<Value>();
     let (seen, adopted) = (some(&["x-in", "x-seen"]), some(&["x-want", "x-seen", "authorization"]));
-    let path = choose(random, &["/silent", "/telling"]);
+    let path = format!("/{whose}/{}", choose(random, &["silent", "telling"]));
     json!({ "type": "ExternalAuth", "externalAuth": {
         "protocol": "HTTP",
         "backendRef": { "name": "gate", "port": 80 },
@@ -52,8 +52,8 @@ fn answer(first: &str, mut fields: Vec<String>) -> String {
     fields.retain(|field| ["authorization:", "x-in:", "x-seen:"].iter().any(|name| field.starts_with(name)));
     fields.sort();
     if fields.iter().any(|field| field == "authorization: bad") {
-        "401 Unauthorized\r\nwww-authenticate: Bearer".to_owned()
-    } else if first.contains(" /telling") {
+        format!("401 Unauthorized\r\nwww-authenticate: {}", first.split('/').nth(1).unwrap())
+    } else if first.contains("/telling") {
         format!("200 OK\r\nserver: gate\r\nx-want: 1\r\nx-seen: {first} [{}]", fields.join("; "))
     } else {
         "200 OK".to_owned()

@@ -45,7 +45,11 @@ impl Outcome {
         };
         // Envoy changes headers of its own errors as well (docs/envoy.md).
         let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
-        let counts = |name: &&str| !(is_own_error && name.starts_with("x-"));
+        let is_before_rules = answer.header("www-authenticate") == Some("listener");
+        let counts = |name: &&str| {
+            !(is_own_error && name.starts_with("x-")
+                || is_before_rules && name.starts_with("access-control-"))
+        };
         let told = TOLD.into_iter().filter(counts).map(|name| (name, values(answer, name)));
         Outcome {
             status,

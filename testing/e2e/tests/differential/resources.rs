@@ -46,7 +46,7 @@ impl Site {
         items.push(object("Gateway", "web", &json!({ "gatewayClassName": "any", "listeners": listeners })));
         items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
         items.extend(rules::SERVICES.map(service));
-        items.extend((0..random.usize(1..9)).map(|number| route(random, number, listeners.len())));
+        items.extend((0..random.usize(2..12)).map(|number| route(random, number, listeners.len())));
         // Envoy finds the routes of large hosts otherwise than those of small ones.
         for from in [0, 16, 32].into_iter().filter(|_| round % 2 == 1) {
             let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
@@ -88,7 +88,7 @@ fn add_listeners(random: &mut Rng, round: usize, alike: &Value, listeners: &mut 
         if let Some(hostname) = hostname {
             listener["hostname"] = hostname.into();
         }
-        let filters = gate::filters(random);
+        let filters = gate::filters(random, "listener");
         if !filters.is_empty() {
             listener["filters"] = json!({ "requests": filters });
         }
@@ -110,7 +110,8 @@ fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
     if random.u8(..4) == 0 {
         parent["sectionName"] = format!("l{}", random.usize(..listeners)).into();
     }
-    let spec = json!({ "parentRefs": [parent], "hostnames": hostnames(random), "rules": rules });
+    let hostnames = if random.bool() { hostnames(random) } else { Vec::new() };
+    let spec = json!({ "parentRefs": [parent], "hostnames": hostnames, "rules": rules });
     let mut route = object(if of_calls { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
     route["metadata"]["creationTimestamp"] = format!("202{}-01-01T00:00:00Z", random.u8(..3)).into();
     route

@@ -59,7 +59,7 @@ fn called(random: &mut Rng) -> Value {
 /// A rule of an HTTPRoute.
 pub(crate) fn of_requests(random: &mut Rng, name: &str) -> Value {
     let matches: Vec<Value> = (0..random.usize(1..3)).map(|_| matched(random)).collect();
-    let mut filters = gate::filters(random);
+    let mut filters = gate::filters(random, "rule");
     filters.extend(common_filters(random, name));
     if random.u8(..5) == 0 {
         filters.push(json!({ "type": "CORS", "cors": cors(random) }));
