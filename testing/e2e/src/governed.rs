@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::{Portcullis, http, ports};
+use crate::{Portcullis, files, http, ports};
 
 /// How an EnvoyProxy names the Backend `collector`.
 pub const COLLECTOR: &str = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
@@ -30,8 +30,9 @@ pub fn tracing(provider: &str, rest: &str) -> String {
 pub struct Governed {
     /// Who serves it.
     pub running: Portcullis,
-    address: SocketAddr,
-    _files: TempDir,
+    /// Where it is served.
+    pub address: SocketAddr,
+    files: TempDir,
 }
 
 impl Governed {
@@ -42,7 +43,13 @@ impl Governed {
         fs::write(files.path().join("all.yaml"), resources(settings, port) + others).unwrap();
         let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
         let running = Portcullis::run(files.path(), ["--echo", "--workers", "1"].into_iter().chain(envoy));
-        Governed { running, address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), _files: files }
+        Governed { running, address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), files }
+    }
+
+    /// Puts one text in the place of another in its resources.
+    pub fn change(&self, from: &str, to: &str) {
+        let file = self.files.path().join("all.yaml");
+        files::replace(&file, &fs::read_to_string(&file).unwrap().replace(from, to));
     }
 
     /// The answer to a request with these lines of headers.

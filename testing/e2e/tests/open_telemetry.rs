@@ -13,7 +13,7 @@ mod message;
 use std::time::SystemTime;
 
 use portcullis_e2e::governed::{COLLECTOR, Governed, tracing};
-use portcullis_e2e::{Collector, Told, manifests, ports};
+use portcullis_e2e::{Collector, Told, http, manifests, ports};
 
 use message::Message;
 
@@ -215,4 +215,23 @@ fn a_proxy_that_ends_tells_what_is_left() {
     served.running.terminate();
     assert_eq!(served.running.wait(), Some(0));
     assert_eq!(until(&collector, |_| true).1[0].text(&[5, 1]), "asked for /x/last");
+}
+
+#[test]
+fn a_request_that_outlasts_a_key_is_told_with_the_new_one() {
+    let collector = Collector::grpc();
+    let served =
+        Governed::by(None, &logging(&format!("{COLLECTOR}, {SAID}")), &collector.backend("collector"));
+    let mut open = http::Connection::open(served.address).unwrap();
+    open.send(b"POST /x/long HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n").unwrap();
+    let has_new_key = || {
+        served.ask_often("/x", "");
+        until(&collector, |_| true).0.headers.contains("x-key: k2\n")
+    };
+    assert!(!has_new_key());
+    served.change("value: k1", "value: k2");
+    assert!((0..30).any(|_| has_new_key()));
+    open.send(b"x").unwrap();
+    let (call, _) = until(&collector, |record| record.text(&[5, 1]) == "asked for /x/long");
+    assert!(call.headers.contains("x-key: k2\n"), "{}", call.headers);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use portcullis_http1::{RequestHead, Version};
 
-use super::asked::Asked;
+use super::asked::{Answer, Asked};
 use super::forward::forward;
 use super::{Client, Surroundings};
 use crate::buffers::READ;
@@ -15,13 +15,13 @@ use crate::tables::rule::{Backend, Treatment};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Calls a backend; true if it says within the time that the call has succeeded.
+/// Calls a backend; fails, with words for a log, unless it says within the time that the call has succeeded.
 pub(crate) async fn call(
     worker: &Rc<Worker>,
     backend: &Backend,
     (head, body): (RequestHead, Bytes),
     timeout: Duration,
-) -> bool {
+) -> Result<(), String> {
     let (timer, client) = (worker.timer(), Client::nobody());
     let around = Surroundings { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
@@ -29,9 +29,20 @@ pub(crate) async fn call(
     let mut asked = Asked::new(None, body, READ);
     let mut record = Record::new(client.address, Version::Http2);
     let treatment = Treatment { request_timeout: Some(timeout), ..Treatment::default() };
-    if forward(&around, &mut scratch, &mut asked, &mut record, (&treatment, backend), None).await.is_err() {
-        return false;
-    }
+    let forwarded =
+        forward(&around, &mut scratch, &mut asked, &mut record, (&treatment, backend), None).await;
+    forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
-    asked.answer().is_some_and(|answer| grpc::reply(&answer.head, &answer.trailers, &answer.body).is_some())
+    let Answer { head, body, trailers } = asked.answer().ok_or("no answer")?;
+    grpc::reply(&head, &trailers, &body).map(drop).ok_or_else(|| {
+        let said = |name: &[u8]| {
+            String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))
+        };
+        format!(
+            "status {}, grpc-status {:.8}: {:.200}",
+            head.status(),
+            said(b"grpc-status"),
+            said(b"grpc-message")
+        )
+    })
 }

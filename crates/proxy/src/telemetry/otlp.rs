@@ -9,11 +9,12 @@ mod outbox;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
 use portcullis_http1::RequestHead;
-use portcullis_model::{ClusterKey, HeaderName, Listener, LogService, LogServiceKind};
+use portcullis_model::{ClusterKey, HeaderName, Listener, LogService, LogServiceKind, Origin};
 
 pub(crate) use outbox::{Outbox, export};
 
@@ -40,6 +41,9 @@ pub(super) struct Collector {
     backend: Backend,
     head: RequestHead,
     resource: Resource,
+    origin: Origin,
+    /// Whether the last call has failed: the log tells when that begins.
+    fails: AtomicBool,
 }
 
 /// Headers that are sent along, and what is said of the proxy.
@@ -71,7 +75,13 @@ impl Collector {
         let attributes = resource.iter().map(|(name, value)| KeyValue::new(name, &**value)).collect();
         let identity = listener.client_certificate.as_ref().map(Identity::new);
         let backend = Backend::plain(cluster, clusters, identity.as_ref());
-        Some(Arc::new(Collector { backend, head, resource: Resource { attributes } }))
+        Some(Arc::new(Collector {
+            backend,
+            head,
+            resource: Resource { attributes },
+            origin: origin.clone(),
+            fails: AtomicBool::new(false),
+        }))
     }
 
     /// The call that tells of these records, spans or metrics, each encoded.
@@ -82,11 +92,11 @@ impl Collector {
     }
 }
 
-/// Tells a service of a request, connection or flow, unless it has left the configuration meanwhile.
+/// Tells a service of a request, connection or flow.
 pub(super) fn log(service: &LogService, values: &Values<'_>, worker: &Worker) {
     let LogServiceKind::OpenTelemetry { body, attributes, .. } = &service.kind else { return };
     let config = worker.config();
-    let Some(Some(collector)) = config.sinks().logs.get(service) else { return };
+    let Some(collector) = config.sinks().of_log(service) else { return worker.metrics.telemetry_lost.add(1) };
     let (started, span) = match values {
         Values::Request(record, seen) => (record.started, seen.trace.as_ref().map(|trace| trace.own)),
         Values::Session(record) => (record.started, None),

@@ -11,7 +11,7 @@ use crate::tables::Clusters;
 /// Where logs and metrics go.
 #[derive(Default)]
 pub(crate) struct Sinks {
-    pub(super) logs: BTreeMap<LogService, Option<Arc<Collector>>>,
+    logs: BTreeMap<LogService, Option<Arc<Collector>>>,
     pub(super) metrics: Vec<(MetricSink, Arc<Collector>)>,
     pub(super) exposition: Option<Exposition>,
 }
@@ -24,11 +24,19 @@ impl Sinks {
         for listener in listeners {
             for service in listener.access_logs.iter().flat_map(|log| &log.services) {
                 if !sinks.logs.contains_key(service) {
-                    sinks.logs.insert(service.clone(), of_log(service, listener, clusters));
+                    sinks.logs.insert(service.clone(), collector(service, listener, clusters));
                 }
             }
         }
         sinks
+    }
+
+    /// Who takes the records of a log. What began before the log was changed goes where that of its name goes now.
+    pub(super) fn of_log(&self, service: &LogService) -> Option<&Arc<Collector>> {
+        let successor = || {
+            self.logs.iter().find(|(now, _)| (&now.cluster, &now.name) == (&service.cluster, &service.name))
+        };
+        self.logs.get_key_value(service).or_else(successor)?.1.as_ref()
     }
 
     fn of_metrics(listener: &Listener, clusters: &Clusters) -> Sinks {
@@ -40,7 +48,7 @@ impl Sinks {
     }
 }
 
-fn of_log(service: &LogService, listener: &Listener, clusters: &Clusters) -> Option<Arc<Collector>> {
+fn collector(service: &LogService, listener: &Listener, clusters: &Clusters) -> Option<Arc<Collector>> {
     let LogServiceKind::OpenTelemetry { headers, resource, .. } = &service.kind else { return None };
     let mut resource = resource.clone();
     resource.entry("log_name".into()).or_insert_with(|| Arc::clone(&service.name));

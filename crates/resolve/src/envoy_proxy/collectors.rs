@@ -1,15 +1,15 @@
 //! Where telemetry goes: the backends that an EnvoyProxy names for it.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_api::envoy_proxy::telemetry::sinks::SinkBackend;
+use portcullis_api::envoy_proxy::telemetry::sinks::{SinkBackend, SinkHeader};
 use portcullis_api::envoy_proxy::telemetry::tracing::TracingProviderType;
 use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::ClusterKey;
+use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::effect::FieldEffect;
 use crate::backends::{self, Speech};
-use crate::causes::{PROXY_BACKEND, PROXY_FIELD_NOT_YET};
+use crate::causes::{PROXY_BACKEND, PROXY_FIELD_NOT_YET, PROXY_VALUE};
 use crate::finding::Finding;
 use crate::view::View;
 
@@ -18,6 +18,7 @@ struct Collector<'s> {
     field: &'static str,
     path: FieldPath,
     backends: &'s [SinkBackend],
+    headers: &'s [SinkHeader],
     speech: Speech,
 }
 
@@ -50,6 +51,22 @@ pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec
         matches!(effects.get(collector.field), Some(FieldEffect::Takes | FieldEffect::OfProcess))
     };
     collectors(spec).into_iter().filter(has_effect).flat_map(|one| of_collector(view, proxy, &one)).collect()
+}
+
+/// Headers that no call can have. Their values, which may be keys, are not told.
+pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
+    let can_be_sent = |header: &SinkHeader| {
+        HeaderName::new(header.name.as_str())
+            .is_some_and(|name| !name.is_the_senders() && name.as_str() != "host")
+            && HeaderValue::new(header.value.as_bytes()).is_some()
+    };
+    let wrong = |Collector { path, headers, .. }| {
+        let name = &headers.iter().find(|header| !can_be_sent(header))?.name;
+        let message =
+            format!("{path}: the header {name} is the connection's own, or its value has control characters");
+        Some(Finding::new(&PROXY_VALUE, path, message))
+    };
+    collectors(spec).into_iter().filter_map(wrong).collect()
 }
 
 fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
@@ -90,12 +107,14 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
                 field: "telemetry.accessLog.settings[].sinks[].als",
                 path: path.field("als"),
                 backends: &als.backend_refs,
+                headers: &[],
                 speech: Speech::Grpc,
             });
             let open_telemetry = sink.open_telemetry.as_ref().map(|sink| Collector {
                 field: "telemetry.accessLog.settings[].sinks[].openTelemetry",
                 path: path.field("openTelemetry"),
                 backends: &sink.backend_refs,
+                headers: &sink.headers,
                 speech: Speech::Grpc,
             });
             als.into_iter().chain(open_telemetry)
@@ -107,6 +126,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
             field: "telemetry.metrics.sinks",
             path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
             backends: &sink.open_telemetry.as_ref()?.backend_refs,
+            headers: &sink.open_telemetry.as_ref()?.headers,
             speech: Speech::Grpc,
         })
     });
@@ -114,6 +134,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
         field: "telemetry.tracing.provider",
         path: path.fields("tracing.provider"),
         backends: &tracing.provider.backend_refs,
+        headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |own| &own.headers),
         speech: traces_speech(&tracing.provider.provider_type),
     });
     of_logs.chain(of_metrics).chain(of_traces).collect()

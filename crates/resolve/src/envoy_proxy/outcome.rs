@@ -72,6 +72,7 @@ impl Query for Judged {
         }
         findings.extend(bootstrap::findings(&proxy.spec, view.engine().capabilities.bootstrap));
         findings.extend(access_logs::findings(&proxy.spec, &view.engine().capabilities));
+        findings.extend(collectors::header_findings(&proxy.spec));
         findings.extend(logging::findings(&proxy.spec, effects));
         findings.extend(upstream_tls::findings(&proxy.spec, &view.engine().capabilities));
         findings.extend(tuning::findings(&proxy.spec, &view.engine().capabilities));

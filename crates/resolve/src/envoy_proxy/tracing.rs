@@ -85,9 +85,11 @@ fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     })
 }
 
-/// Headers that are sent along.
+/// Headers that are sent along. A block of YAML ends in a line's end, which is not meant.
 pub(super) fn headers(written: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
-    let header = |header: &SinkHeader| Some((HeaderName::new(header.name.as_str())?, header.value.clone()));
+    let header = |header: &SinkHeader| {
+        Some((HeaderName::new(header.name.as_str())?, header.value.trim_ascii().into()))
+    };
     written.iter().filter_map(header).collect()
 }
 

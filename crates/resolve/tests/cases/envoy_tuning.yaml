@@ -328,3 +328,16 @@ then:
     expect: {EnvoyProxy/p: {findings: [PC0363]}}
   - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Gzip, gzip: {}}}}}}]
     expect: {EnvoyProxy/p: {findings: []}}
+---
+name: a header that no call to a collector can have is InvalidParameters; the end of a block of YAML is no fault
+given:
+  - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: otel, ports: [{port: 4317}]}
+  - {EnvoyProxy: p, telemetry: {tracing: {provider: {backendRefs: [{name: otel, port: 4317}], openTelemetry: {headers: [{name: x-key, value: "k\n"}]}}}}}
+expect: {EnvoyProxy/p: {findings: []}}
+then:
+  - given: [{EnvoyProxy: p, telemetry: {tracing: {provider: {backendRefs: [{name: otel, port: 4317}], openTelemetry: {headers: [{name: x-key, value: "k\nl"}]}}}}}]
+    expect: {GatewayClass/portcullis: {Accepted: False/InvalidParameters ~ header x-key}}
+  - given: [{EnvoyProxy: p, telemetry: {tracing: {provider: {backendRefs: [{name: otel, port: 4317}], openTelemetry: {headers: [{name: Host, value: a}]}}}}}]
+    expect: {GatewayClass/portcullis: {Accepted: False/InvalidParameters ~ header Host}}

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -81,7 +82,12 @@ pub(crate) async fn export(worker: Rc<Worker>) {
 
 async fn send(worker: Rc<Worker>, Batch { collector, items, .. }: Batch) {
     let (count, patience) = (items.len() as u64, worker.shared.options.limits.telemetry_timeout);
-    if !exchange::call(&worker, &collector.backend, collector.call(items), patience).await {
+    let called = exchange::call(&worker, &collector.backend, collector.call(items), patience).await;
+    let has_failed_before = collector.fails.swap(called.is_err(), Ordering::Relaxed);
+    if let Err(cause) = called {
         worker.metrics.telemetry_lost.add(count);
+        if !has_failed_before {
+            tracing::warn!(collector = %collector.origin, cause, "telemetry is lost");
+        }
     }
 }
