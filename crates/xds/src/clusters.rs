@@ -16,6 +16,7 @@ use envoy_types::pb::envoy::config::cluster::v3::{
 use envoy_types::pb::envoy::config::core::v3::{
     Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as CommonOptions,
 };
+use envoy_types::pb::envoy::extensions::clusters::common::dns::v3::DnsLookupFamily;
 use envoy_types::pb::envoy::extensions::clusters::dns::v3::DnsCluster;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
@@ -29,7 +30,7 @@ use crate::json::JsonError;
 use crate::names;
 use crate::resource::Resource;
 use crate::routes::{UsedCluster, usual_retries};
-use crate::settings::Settings;
+use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream, transport_socket};
 use crate::{endpoints, tls};
 
@@ -131,7 +132,9 @@ fn inline(has_names: bool) -> ClusterDiscoveryType {
     if !has_names {
         return ClusterDiscoveryType::Type(DiscoveryType::Static.into());
     }
-    let dns = DnsCluster { respect_dns_ttl: true, ..DnsCluster::default() };
+    // Envoy would take the addresses of IPv6 alone where a name has both, though most networks of pods have none.
+    let dns_lookup_family = DnsLookupFamily::V4Preferred.into();
+    let dns = DnsCluster { dns_lookup_family, respect_dns_ttl: true, ..DnsCluster::default() };
     ClusterDiscoveryType::ClusterType(CustomClusterType {
         name: "envoy.clusters.dns".to_owned(),
         typed_config: Some(any(&dns)),
@@ -175,10 +178,14 @@ fn http_options(protocol: UpstreamProtocol, tls: bool) -> Option<HttpProtocolOpt
         UpstreamProtocol::Http2 => explicit(ProtocolConfig::Http2ProtocolOptions(http2)),
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => return None,
     };
-    let brief = CommonOptions { idle_timeout: Some(duration(HTTP1_IDLE)), ..CommonOptions::default() };
+    let common = CommonOptions {
+        idle_timeout: (protocol == UpstreamProtocol::Http1).then(|| duration(HTTP1_IDLE)),
+        max_headers_count: Some(number(MOST_FIELDS)),
+        ..CommonOptions::default()
+    };
     Some(HttpProtocolOptions {
         upstream_protocol_options: Some(chosen),
-        common_http_protocol_options: (protocol == UpstreamProtocol::Http1).then_some(brief),
+        common_http_protocol_options: Some(common),
         ..HttpProtocolOptions::default()
     })
 }

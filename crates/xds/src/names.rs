@@ -35,7 +35,7 @@ pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
 }
 
 /// The table of a listener over TLS. A connection stays with the table that it began with, so the name says for which hosts and
-/// clients that is: one that was made for another hostname, or before certificates were demanded, reaches no newer route.
+/// clients that is: one that was made for another hostname, or before certificates were demanded, is served no more.
 pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
     let clients = of.protocol.tls().and_then(|server| server.clients.as_ref());
     let is_guarded = clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use portcullis_model::Locality;
 
+/// Header fields that a head may have: its size is bounded, and that is what counts.
+pub(crate) const MOST_FIELDS: u32 = 1000;
+
 /// How the Envoys of a fleet serve, beside what the model says.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {

@@ -10,9 +10,6 @@ use bytes::Bytes;
 use h2::{RecvStream, server::SendResponse};
 use http::{HeaderMap, HeaderValue, Response};
 
-/// A message of gRPC without content.
-const EMPTY_MESSAGE: &[u8] = &[0; 5];
-
 /// What a collector was told.
 #[derive(Clone, Debug)]
 pub struct Told {
@@ -46,6 +43,17 @@ impl Collector {
     /// When loopback has no free port.
     #[must_use]
     pub fn grpc() -> Collector {
+        Collector::replying(&[])
+    }
+
+    /// The same, which answers each with this message.
+    ///
+    /// # Panics
+    /// As [`Collector::grpc`].
+    #[must_use]
+    pub fn replying(message: &[u8]) -> Collector {
+        let reply =
+            Bytes::from([&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), message].concat());
         let (listener, collector, tell) = Collector::bound();
         thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -53,7 +61,7 @@ impl Collector {
                 listener.set_nonblocking(true).expect("sockets may be so");
                 let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
                 while let Ok((stream, _)) = listener.accept().await {
-                    tokio::spawn(calls(stream, tell.clone()));
+                    tokio::spawn(calls(stream, reply.clone(), tell.clone()));
                 }
             });
         });
@@ -113,17 +121,23 @@ impl Collector {
 }
 
 /// Serves a connection of HTTP/2.
-async fn calls(stream: tokio::net::TcpStream, tell: Sender<Told>) {
+async fn calls(stream: tokio::net::TcpStream, reply: Bytes, tell: Sender<Told>) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
     while let Some(Ok((request, respond))) = connection.accept().await {
         let (head, body) = request.into_parts();
         let told = Told { path: head.uri.path().to_owned(), headers: lines(&head.headers), body: Vec::new() };
-        tokio::spawn(call(told, body, respond, tell.clone()));
+        tokio::spawn(call(told, body, respond, reply.clone(), tell.clone()));
     }
 }
 
 /// Tells what comes as it comes: a stream may never end.
-async fn call(mut told: Told, mut body: RecvStream, mut respond: SendResponse<Bytes>, tell: Sender<Told>) {
+async fn call(
+    mut told: Told,
+    mut body: RecvStream,
+    mut respond: SendResponse<Bytes>,
+    reply: Bytes,
+    tell: Sender<Told>,
+) {
     while let Some(Ok(part)) = body.data().await {
         let _ = body.flow_control().release_capacity(part.len());
         told.body.extend_from_slice(&part);
@@ -133,7 +147,7 @@ async fn call(mut told: Told, mut body: RecvStream, mut respond: SendResponse<By
     let Ok(mut stream) = respond.send_response(response.expect("it is valid"), false) else { return };
     let trailers =
         HeaderMap::from_iter([(http::HeaderName::from_static("grpc-status"), HeaderValue::from_static("0"))]);
-    let _ = stream.send_data(Bytes::from_static(EMPTY_MESSAGE), false);
+    let _ = stream.send_data(reply, false);
     let _ = stream.send_trailers(trailers);
 }
 

@@ -19,6 +19,8 @@ mod connections;
 mod expected;
 #[path = "differential/gate.rs"]
 mod gate;
+#[path = "differential/guards.rs"]
+mod guards;
 #[path = "differential/hygiene.rs"]
 mod hygiene;
 #[path = "../../../crates/routing/tests/it/oracle.rs"]

@@ -245,6 +245,14 @@ fn a_grant_changes_the_query_and_the_answer() {
     }
 }
 
+/// The client's `X-User` would else reach the backend as what the service has said.
+#[test]
+fn a_grant_with_a_header_that_cannot_be_sent_is_none() {
+    let granted = field(2, &header("x-user", "ann\r\nx-admin: 1", false));
+    let (service, _) = service([field(1, b""), field(3, &granted)].concat(), "0");
+    assert_eq!(ask(&guarded(&[], 0, &web(), &service)).status, 503);
+}
+
 /// `DeniedHttpResponse` is the client's answer; without one it is 403.
 #[test]
 fn a_refusal_is_the_clients_answer() {

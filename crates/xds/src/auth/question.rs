@@ -36,8 +36,16 @@ pub(super) const FIXED: [&str; 9] = [
     "upgrade",
 ];
 /// Headers that speak of a service's answer itself: they go on to the backend only where they are listed.
-const ABOUT_THE_ANSWER: [&str; 7] =
-    ["content-encoding", "content-type", "date", "server", "set-cookie", "trailer", "via"];
+const ABOUT_THE_ANSWER: [&str; 8] = [
+    "content-encoding",
+    "content-type",
+    "date",
+    "server",
+    "set-cookie",
+    "trailer",
+    "via",
+    "x-envoy-upstream-service-time",
+];
 
 /// The filter that asks a service in this cluster.
 pub(super) fn config(auth: &ExternalAuth, cluster: String, asker: Asker) -> ExtAuthz {
@@ -55,6 +63,8 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, asker: Asker) -> ExtA
             pack_as_bytes: auth.protocol == AuthProtocol::Grpc,
         }),
         allowed_headers: (seen.len() > 0).then(|| ListStringMatcher { patterns: seen.collect() }),
+        // Else what a service repeats of a client may hold a line's end, and begin another header or request.
+        validate_mutations: true,
         decoder_header_mutation_rules: Some(untouched(&auth.protocol)),
         ..ExtAuthz::default()
     }
@@ -68,6 +78,7 @@ fn untouched(protocol: &AuthProtocol) -> HeaderMutationRules {
         _ => FIXED.into(),
     };
     HeaderMutationRules {
+        allow_envoy: Some(boolean(true)),
         disallow_system: Some(boolean(true)),
         disallow_expression: Some(regex(names.join("|"))),
         ..HeaderMutationRules::default()

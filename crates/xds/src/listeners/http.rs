@@ -15,9 +15,6 @@ use envoy_types::pb::envoy::config::core::v3::{
     CidrRange, Http1ProtocolOptions, Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions, RuntimeUInt32, TypedExtensionConfig,
 };
 use envoy_types::pb::envoy::config::listener::v3::{Filter, filter};
-use envoy_types::pb::envoy::config::route::v3::{
-    DirectResponseAction, Route, RouteConfiguration, RouteMatch, VirtualHost, route, route_match,
-};
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation as ResponseMutation, Mutations,
 };
@@ -34,12 +31,10 @@ use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
 use super::{filters, quic, tracing};
 use crate::access_log::{self, Site};
-use crate::routes::{Upstreams, formatted, is_call};
-use crate::settings::Settings;
+use crate::routes::{self, Upstreams, formatted, is_call};
+use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream};
 
-/// Header fields that a head may have: its size is bounded, and that is what counts.
-const MOST_FIELDS: u32 = 1000;
 /// The host of a request of HTTP/1.0 that names none. It is an address, so that only listeners without a hostname take it.
 const NO_HOST: &str = "0.0.0.0";
 /// How long clients may remember where HTTP/3 is served, in seconds.
@@ -120,29 +115,12 @@ pub(super) fn misdirected(
     packed(&HttpConnectionManager {
         codec_type: CodecType::Http3.into(),
         stat_prefix: "http".to_owned(),
-        route_specifier: Some(RouteSpecifier::RouteConfig(nothing_but(421))),
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes::misdirected(""))),
         http3_protocol_options: Some(http3(settings)),
         http_filters: vec![filters::router(listeners, upstreams)],
         access_log: access_log::of(listeners, Site::Requests, upstreams),
         ..read(settings)
     })
-}
-
-/// A table of nothing but an answer.
-fn nothing_but(status: u32) -> RouteConfiguration {
-    let answer = DirectResponseAction { status, ..DirectResponseAction::default() };
-    let everything = RouteMatch {
-        path_specifier: Some(route_match::PathSpecifier::Prefix(String::new())),
-        ..RouteMatch::default()
-    };
-    let route = Route {
-        r#match: Some(everything),
-        action: Some(route::Action::DirectResponse(answer)),
-        ..Route::default()
-    };
-    let (name, domains) = ("misdirected".to_owned(), vec!["*".to_owned()]);
-    let host = VirtualHost { name, domains, routes: vec![route], ..VirtualHost::default() };
-    RouteConfiguration { virtual_hosts: vec![host], ..RouteConfiguration::default() }
 }
 
 fn packed(manager: &HttpConnectionManager) -> Filter {
@@ -192,6 +170,8 @@ fn read(settings: &Settings) -> HttpConnectionManager {
         http2_protocol_options: Some(Http2ProtocolOptions {
             max_concurrent_streams: Some(number(settings.streams)),
             allow_connect: true,
+            // A malformed request ends its own stream, not those beside it.
+            override_stream_error_on_invalid_http_message: Some(boolean(true)),
             ..Http2ProtocolOptions::default()
         }),
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),

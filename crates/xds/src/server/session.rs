@@ -313,18 +313,22 @@ fn response(
     generation: Generation,
     batch: &Batch,
 ) -> DeltaDiscoveryResponse {
-    let resources = batch.resources.iter().map(|resource| Sent {
+    DeltaDiscoveryResponse {
+        system_version_info: generation.to_string(),
+        type_url: kind.url().to_owned(),
+        resources: batch.resources.iter().map(|resource| sent(resource)).collect(),
+        removed_resources: batch.removed.iter().map(ToString::to_string).collect(),
+        nonce: nonce.to_string(),
+        ..DeltaDiscoveryResponse::default()
+    }
+}
+
+/// A resource as a response has it.
+pub(crate) fn sent(resource: &Resource) -> Sent {
+    Sent {
         name: resource.name.to_string(),
         version: resource.version.to_string(),
         resource: Some(resource.body.clone()),
         ..Sent::default()
-    });
-    DeltaDiscoveryResponse {
-        system_version_info: generation.to_string(),
-        type_url: kind.url().to_owned(),
-        resources: resources.collect(),
-        removed_resources: batch.removed.iter().map(ToString::to_string).collect(),
-        nonce: nonce.to_string(),
-        ..DeltaDiscoveryResponse::default()
     }
 }

@@ -16,8 +16,9 @@ use super::dropped::Dropped;
 use super::event::{DroppedRule, Event, Node};
 use super::peer::{Authoriser, Peer};
 use super::published::Published;
-use super::session::{Notice, Session};
-use crate::resource::ResourceType;
+use super::session::{Notice, Session, sent};
+use crate::resource::{Resource, ResourceType};
+use crate::routes;
 
 /// What a stream is answered with.
 pub(crate) type Responses = mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>;
@@ -97,7 +98,7 @@ impl Stream {
                 permit = self.responses.reserve(), if !idle => {
                     let Ok(permit) = permit else { return Ok(()) };
                     match session.next(Instant::now()) {
-                        Some(response) => permit.send(Ok(response)),
+                        Some(response) => permit.send(Ok(retiring_tables(response))),
                         None => idle = true,
                     }
                     continue;
@@ -112,6 +113,17 @@ impl Stream {
     fn tell(&self, event: Event) {
         let _ = self.shared.events.send(event); // whoever has dropped the receiver does not want to know
     }
+}
+
+/// Envoy serves on by a route table that is removed, for as long as connections of its listener drain: they would reach what
+/// has been guarded or taken away since. So such a table is replaced, by one that sends clients to a new connection.
+fn retiring_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
+    if response.type_url == ResourceType::Routes.url() {
+        let retired =
+            |name: String| sent(&Resource::new((*name).into(), &routes::misdirected(&name), Vec::new()));
+        response.resources.extend(response.removed_resources.drain(..).map(retired));
+    }
+    response
 }
 
 fn publish(

@@ -3,42 +3,12 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
-use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::{self, Connection};
-use portcullis_e2e::{Backend, files, manifests, ports};
+use portcullis_e2e::{Backend, manifests, ports};
 use serde_json::Value;
 
-use crate::{ENVOY, NATIVE, engines, gate};
-
-/// Semantics §5: no open connection notices a change, and none is served by a half of it.
-#[test]
-fn a_connection_that_is_older_than_a_guard_is_guarded_and_stays() {
-    let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-    let file = folder.path().join("all.yaml");
-    fs::write(&file, manifests::served(port)).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
-    let ask = |connection: &mut Connection<_>| {
-        connection.send(b"GET / HTTP/1.1\r\nHost: a.test\r\nAuthorization: bad\r\n\r\n").unwrap();
-        connection.receive("GET").unwrap()
-    };
-    let open = |ip: Ipv4Addr| Connection::open((ip, port).into()).unwrap();
-    let mut older = [NATIVE, ENVOY].map(open);
-    assert_eq!(older.each_mut().map(|older| ask(older).status), [200, 200]);
-    let guard = "- filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: gate, port: 80}, \
-                 http: {allowedResponseHeaders: [x-user]}}}]\n    backendRefs";
-    let guarded = manifests::served(port).replace("- backendRefs", guard);
-    files::replace(&file, &(guarded + &manifests::service("gate", gate::start())));
-    let end = Instant::now() + Duration::from_secs(30);
-    for (ip, older) in [NATIVE, ENVOY].into_iter().zip(&mut older) {
-        while ask(&mut open(ip)).status != 401 {
-            assert!(Instant::now() < end, "{ip} does not guard the rule");
-        }
-        let answer = ask(older);
-        assert_eq!((answer.status, answer.header("connection")), (401, None), "{ip}");
-    }
-}
+use crate::{ENVOY, NATIVE, engines};
 
 /// Behind a load balancer the client is who the PROXY header names. HTTP/1.0 needs no Host (semantics §3).
 #[test]
@@ -101,5 +71,32 @@ fn an_endpoint_that_is_not_there_is_followed_by_another_unless_the_rule_says_no(
         let status = |path| http::get((ip, port).into(), "a.test", path).unwrap().status;
         assert_eq!((0..50).map(|_| status("/once")).find(|status| *status != 200), Some(503), "{ip}");
         assert_eq!((0..50).map(|_| status("/")).find(|status| *status != 200), None, "{ip}");
+    }
+}
+
+/// `localhost` has an address of IPv6 too, at which nobody listens; an answer may have more fields than Envoy's usual 100.
+#[test]
+fn a_backend_is_found_by_its_name_and_may_say_much() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let route = manifests::http(port)
+        .replace("name: a, port: 80", "group: gateway.envoyproxy.io, kind: Backend, name: a");
+    let named = format!(
+        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: Backend\nmetadata: {{name: a}}\n\
+         spec: {{endpoints: [{{fqdn: {{hostname: localhost, port: {}}}}}]}}\n",
+        backend.local_addr().unwrap().port()
+    );
+    fs::write(folder.path().join("all.yaml"), route + &named).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    std::thread::spawn(move || {
+        for mut stream in backend.incoming().flatten() {
+            assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
+            write!(stream, "HTTP/1.1 204 X\r\n{}\r\n", "Set-Cookie: a=b\r\n".repeat(120)).unwrap();
+        }
+    });
+    for ip in [NATIVE, ENVOY] {
+        let answer = http::get((ip, port).into(), "a.test", "/").unwrap();
+        assert_eq!((answer.status, answer.head.matches("a=b").count()), (204, 120), "{ip}");
     }
 }

@@ -35,10 +35,8 @@ fn message(request: &RequestHead, client: SocketAddr, seen: &[HeaderName], body:
         path.push('?');
         path.push_str(&text(query));
     }
-    let (body, raw_body) = match std::str::from_utf8(body) {
-        Ok(body) => (body.to_owned(), Bytes::new()),
-        Err(_) => (String::new(), body.clone()),
-    };
+    // Envoy fills one of the two, as it is set up: a service finds the body where it looks.
+    let (body, raw_body) = (std::str::from_utf8(body).unwrap_or_default().to_owned(), body.clone());
     let http = HttpRequest {
         id: known(Known::XRequestId),
         method: text(request.method_name()),
@@ -89,7 +87,14 @@ pub(super) fn judge(head: &ResponseHead, trailers: &Fields, body: &[u8]) -> Opti
     if status.unwrap_or_default().code != 0 {
         return Some(Judgement::Refused(refusal(&denied.unwrap_or_default())));
     }
-    Some(Judgement::Granted(grant(&granted.unwrap_or_default())))
+    let granted = granted.unwrap_or_default();
+    // Without a header that cannot be sent, what the client said under its name would pass for the service's word.
+    let mut named = granted
+        .headers
+        .iter()
+        .flat_map(|option| &option.header)
+        .filter(|header| changeable(&header.key).is_some());
+    named.all(|header| field(header).is_some()).then(|| Judgement::Granted(grant(&granted)))
 }
 
 /// Source: `OkHttpResponse`. Headers of the request replace others of their name unless they say otherwise, those of the
