@@ -36,6 +36,10 @@ pub struct Bootstrap {
     pub runtime: Map<String, Value>,
 }
 
+/// The argument by which Envoy does not search all that it is sent for fields that it does not know, of which it would only
+/// warn: a quarter of the time in which it takes a large route table. What it knows it checks all the same.
+pub(crate) const WITHOUT_SEARCH: &str = "--ignore-unknown-dynamic-fields";
+
 /// Runtime keys that the resources count on.
 #[must_use]
 pub fn runtime() -> Map<String, Value> {

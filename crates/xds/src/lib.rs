@@ -7,6 +7,7 @@
 
 mod access_log;
 mod auth;
+mod backends;
 mod bootstrap;
 mod client;
 mod clusters;

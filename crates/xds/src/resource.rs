@@ -199,15 +199,16 @@ impl Snapshot {
     /// if all of it is.
     pub(crate) fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
         let before = self.resources.get(&kind);
-        let mut same = true;
-        let kept = |resource: Arc<Resource>| {
-            let known = before.and_then(|before| before.get(&resource.name));
-            let known = known.filter(|known| known.version == resource.version);
-            same &= known.is_some();
-            let resource = known.map_or(resource, Arc::clone);
-            (Arc::clone(&resource.name), resource)
-        };
-        let resources: ResourceMap = resources.into_iter().map(kept).collect();
+        let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
+        let mut resources: ResourceMap = named.collect();
+        let (mut earlier, mut same) = (before.into_iter().flat_map(|before| before.iter()).peekable(), true);
+        for (name, resource) in &mut resources {
+            while earlier.next_if(|(gone, _)| *gone < name).is_some() {}
+            match earlier.next_if(|(other, known)| *other == name && known.version == resource.version) {
+                Some((_, known)) => *resource = Arc::clone(known),
+                None => same = false,
+            }
+        }
         if !(same && before.is_some_and(|before| before.len() == resources.len())) {
             self.put(kind, Arc::new(resources));
         }

@@ -22,14 +22,14 @@ mod table;
 mod tree;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Model, Origin, Rule, Statistics,
+    Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Origin, Rule, Statistics,
     WeightedBackend,
 };
 
+use crate::backends::Backends;
 use crate::resource::Resource;
 use crate::{clusters, names};
 
@@ -59,18 +59,23 @@ pub(crate) struct UsedCluster {
     pub(crate) retries: bool,
 }
 
-/// The clusters that something leads to, by name.
-pub(crate) type UsedClusters = BTreeMap<Arc<str>, UsedCluster>;
+/// The clusters that something leads to, with their names.
+pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 
-/// The same clusters as a newer model has them; none if one of them would have another name there, which follows from the
+/// Makes them the clusters of a newer model; false if one of them would have another name there, which follows from the
 /// certificate that is shown to it, or is gone.
-pub(crate) fn renewed(used: &UsedClusters, model: &Model) -> Option<UsedClusters> {
-    let renewed = used.iter().map(|(name, used)| {
-        let now = model.clusters.get(&used.cluster.key)?;
-        shows_the_same(&used.cluster, now)
-            .then(|| (Arc::clone(name), UsedCluster { cluster: Arc::clone(now), ..used.clone() }))
-    });
-    renewed.collect()
+pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
+    used.iter_mut().all(|(_, used)| {
+        let now = backends.cluster(&used.cluster).filter(|now| shows_the_same(&used.cluster, now)).cloned();
+        now.map(|now| used.cluster = now).is_some()
+    })
+}
+
+/// Each of them once, in the order of their names.
+pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
+    used.sort_by(|(one, _), (other, _)| one.cmp(other));
+    used.dedup_by(|(one, _), (other, _)| one == other);
+    used
 }
 
 /// Whether a cluster is shown what it was: nothing without TLS, the backend's own certificate where there is one, and else
@@ -92,7 +97,7 @@ pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
 
 /// Notes which clusters are led to.
 pub(crate) struct Upstreams<'m> {
-    model: &'m Model,
+    backends: &'m Backends<'m>,
     at: &'m Locality,
     statistics: Statistics,
     used: RefCell<UsedClusters>,
@@ -103,9 +108,9 @@ pub(crate) struct Upstreams<'m> {
 
 impl<'m> Upstreams<'m> {
     /// Of a model, for proxies at this place, which count these.
-    pub(crate) fn of(model: &'m Model, at: &'m Locality, statistics: Statistics) -> Upstreams<'m> {
+    pub(crate) fn of(backends: &'m Backends<'m>, at: &'m Locality, statistics: Statistics) -> Upstreams<'m> {
         Upstreams {
-            model,
+            backends,
             at,
             statistics,
             used: RefCell::default(),
@@ -116,12 +121,12 @@ impl<'m> Upstreams<'m> {
 
     /// The same with nothing noted.
     fn anew(&self) -> Upstreams<'m> {
-        Upstreams::of(self.model, self.at, self.statistics)
+        Upstreams::of(self.backends, self.at, self.statistics)
     }
 
     /// Notes clusters that something else has led to, and those that were made for it.
-    fn note(&self, used: UsedClusters, shared: Vec<Arc<Resource>>) {
-        self.used.borrow_mut().extend(used);
+    fn note(&self, used: &UsedClusters, shared: Vec<Arc<Resource>>) {
+        self.used.borrow_mut().extend_from_slice(used);
         self.shared.borrow_mut().extend(shared);
     }
 
@@ -133,7 +138,8 @@ impl<'m> Upstreams<'m> {
     /// The name of one cluster for all backends of a route.
     pub(crate) fn shared(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
         let name = names::shared(route);
-        let cluster = clusters::shared::resource(Arc::clone(&name), route, backends, self.model, self.at);
+        let cluster =
+            clusters::shared::resource(Arc::clone(&name), route, backends, self.backends.model, self.at);
         self.shared.borrow_mut().push(cluster);
         name.to_string()
     }
@@ -144,7 +150,7 @@ impl<'m> Upstreams<'m> {
     }
 
     fn variant(&self, key: &ClusterKey, client: Option<&Arc<Certificate>>, retries: bool) -> String {
-        let Some(cluster) = self.model.clusters.get(key) else {
+        let Some(cluster) = self.backends.model.clusters.get(key) else {
             self.lacks.set(true);
             return names::ABSENT.to_owned();
         };
@@ -154,18 +160,18 @@ impl<'m> Upstreams<'m> {
         let shown = client.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
         let used = UsedCluster { cluster: Arc::clone(cluster), client: shown, statistics, retries };
-        self.used.borrow_mut().insert(Arc::clone(&name), used);
+        self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
     }
 
     /// The clusters that were led to so far.
     pub(crate) fn clusters(&self) -> Vec<Arc<Cluster>> {
-        self.used.borrow().values().map(|used| Arc::clone(&used.cluster)).collect()
+        self.used.borrow().iter().map(|(_, used)| Arc::clone(&used.cluster)).collect()
     }
 
     /// The clusters that were led to, and those that were made for it.
     pub(crate) fn used(self) -> (UsedClusters, Vec<Arc<Resource>>) {
-        (self.used.into_inner(), self.shared.into_inner())
+        (distinct(self.used.into_inner()), self.shared.into_inner())
     }
 }
 

@@ -4,13 +4,12 @@ mod made;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use portcullis_model::{
-    BindAddress, Certificate, Endpoints, EndpointsKey, HostPattern, Model, Origin, Port, Transport,
-};
+use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
+use crate::backends::Backends;
 use crate::resource::{Resource, ResourceType, Snapshot};
 use crate::routes::{self, KnownHosts, Scheme, Source, Upstreams, UsedCluster, UsedClusters};
 use crate::settings::Settings;
@@ -22,7 +21,6 @@ use made::{Made, MadeFrom};
 #[derive(Debug)]
 pub struct Translator {
     settings: Settings,
-    model: Arc<Model>,
     snapshot: Snapshot,
     known: Known,
 }
@@ -33,35 +31,36 @@ struct Known {
     listeners: BTreeMap<BindAddress, Made>,
     tables: BTreeMap<Arc<str>, Made>,
     secrets: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
-    clusters: BTreeMap<Arc<str>, MadeCluster>,
+    clusters: Vec<MadeCluster>,
 }
 
 #[derive(Debug)]
 struct MadeCluster {
     used: UsedCluster,
-    /// Its endpoints, where they are part of it.
-    named: Option<Arc<Endpoints>>,
+    endpoints: Option<Arc<Endpoints>>,
     resource: Arc<Resource>,
+    /// Where its endpoints are, unless they are a part of it.
+    assignment: Option<Arc<Resource>>,
 }
 
 impl Translator {
     /// Begins with nothing.
     #[must_use]
     pub fn new(settings: Settings) -> Translator {
-        let (model, snapshot) = (Arc::new(Model::default()), Snapshot::default());
-        Translator { settings, model, snapshot, known: Known::default() }
+        Translator { settings, snapshot: Snapshot::default(), known: Known::default() }
     }
 
     /// The resources of a model.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
         let before = std::mem::take(&mut self.known);
-        let (listeners, tables) = self.served(model, before.listeners, before.tables);
+        let backends = Backends::of(model);
+        let (listeners, tables) = self.served(&backends, before.listeners, before.tables);
         let made = || listeners.values().chain(tables.values());
-        let used: UsedClusters = made().flat_map(|made| made.used.clone()).collect();
+        let used = routes::distinct(made().flat_map(|made| &made.used).cloned().collect());
         let shared: Vec<_> = made().flat_map(|made| made.shared.clone()).collect();
         let secrets = certificates(model, &used, before.secrets);
-        let clusters = self.clusters(model, used, before.clusters);
-        let assigned = self.assigned(model, &clusters);
+        let clusters = self.clusters(&backends, used, before.clusters);
+        let assigned: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
         let resources = [
             (ResourceType::Secret, secrets.values().map(|(_, secret)| Arc::clone(secret)).collect()),
             (
@@ -69,7 +68,7 @@ impl Translator {
                 self.no_endpoints()
                     .into_iter()
                     .chain(shared)
-                    .chain(clusters.values().map(|cluster| Arc::clone(&cluster.resource)))
+                    .chain(clusters.iter().map(|cluster| Arc::clone(&cluster.resource)))
                     .collect(),
             ),
             (ResourceType::Endpoints, assigned),
@@ -80,25 +79,24 @@ impl Translator {
             self.snapshot.renew(kind, resources);
         }
         self.known = Known { listeners, tables, secrets, clusters };
-        self.model = Arc::clone(model);
         &self.snapshot
     }
 
     /// The listeners and route tables, which are as before where they are made from the same.
     fn served(
         &self,
-        model: &Model,
+        backends: &Backends<'_>,
         mut listeners: BTreeMap<BindAddress, Made>,
         mut tables: BTreeMap<Arc<str>, Made>,
     ) -> (BTreeMap<BindAddress, Made>, BTreeMap<Arc<str>, Made>) {
         let (settings, at) = (&self.settings, &self.settings.locality);
         let (mut bound, mut routed) = (BTreeMap::new(), BTreeMap::new());
-        for (address, port) in &model.ports {
+        for (address, port) in &backends.model.ports {
             let from = MadeFrom { listeners: port.listeners.clone(), others: Vec::new() };
             let make = |_: &MadeFrom, upstreams: &Upstreams<'_>, _: &mut KnownHosts| {
                 listeners::resource(address, port, settings, upstreams)
             };
-            let made = Made::anew(listeners.remove(address), from, model, at, make);
+            let made = Made::anew(listeners.remove(address), from, backends, at, make);
             bound.extend(made.map(|made| (*address, made)));
             if address.transport == Transport::Udp {
                 continue; // requests come over TCP
@@ -113,7 +111,7 @@ impl Translator {
                         hosts,
                     ))
                 };
-                let made = Made::anew(tables.remove(&name), from, model, at, make);
+                let made = Made::anew(tables.remove(&name), from, backends, at, make);
                 routed.extend(made.map(|made| (name, made)));
             }
         }
@@ -127,42 +125,39 @@ impl Translator {
 
     fn clusters(
         &self,
-        model: &Model,
+        backends: &Backends<'_>,
         used: UsedClusters,
-        mut known: BTreeMap<Arc<str>, MadeCluster>,
-    ) -> BTreeMap<Arc<str>, MadeCluster> {
-        let made = |(name, used): (Arc<str>, UsedCluster)| {
-            let endpoints = model.endpoints.get(&used.cluster.key.endpoints);
-            let named = endpoints.filter(|endpoints| endpoints::has_names(endpoints)).cloned();
-            let same = |known: &MadeCluster| known.used.is(&used) && routes::same(&known.named, &named);
-            let made = known.remove(&name).filter(same).unwrap_or_else(|| {
-                let endpoints = endpoints.map(|endpoints| &**endpoints);
-                let resource = clusters::resource(&name, &used, endpoints, &self.settings);
-                MadeCluster { used, named, resource }
-            });
-            (name, made)
+        known: Vec<MadeCluster>,
+    ) -> Vec<MadeCluster> {
+        let mut known: HashMap<Arc<str>, MadeCluster> =
+            known.into_iter().map(|made| (Arc::clone(&made.resource.name), made)).collect();
+        used.into_iter()
+            .map(|(name, used)| self.cluster(&name, used, known.remove(&name).as_ref(), backends))
+            .collect()
+    }
+
+    /// A cluster and its endpoints, each as before if it is made from the same.
+    fn cluster(
+        &self,
+        name: &Arc<str>,
+        used: UsedCluster,
+        known: Option<&MadeCluster>,
+        backends: &Backends<'_>,
+    ) -> MadeCluster {
+        let endpoints =
+            backends.endpoints(&used.cluster.key.endpoints, known.and_then(|known| known.endpoints.as_ref()));
+        let unmoved = known.filter(|known| routes::same(&known.endpoints, &endpoints));
+        let assign = || {
+            let apart = endpoints.as_ref().filter(|endpoints| !endpoints::has_names(endpoints))?;
+            Some(endpoints::resource(apart, &self.settings.locality))
         };
-        used.into_iter().map(made).collect()
-    }
-
-    /// Where the backends are that say so apart.
-    fn assigned(&self, model: &Model, clusters: &BTreeMap<Arc<str>, MadeCluster>) -> Vec<Arc<Resource>> {
-        let apart = clusters.values().filter(|cluster| cluster.named.is_none());
-        let assigned = apart.filter_map(|cluster| {
-            let key = &cluster.used.cluster.key.endpoints;
-            Some(self.assignment(key, model.endpoints.get(key)?))
-        });
-        assigned.collect()
-    }
-
-    /// The endpoints of a backend; as before, if they are the same allocation as before.
-    fn assignment(&self, key: &EndpointsKey, known: &Arc<Endpoints>) -> Arc<Resource> {
-        let same = self.model.endpoints.get(key).is_some_and(|before| Arc::ptr_eq(before, known));
-        let before = self.snapshot.get(ResourceType::Endpoints, &names::endpoints(key));
-        match before.filter(|_| same) {
-            Some(before) => Arc::clone(before),
-            None => endpoints::resource(known, &self.settings.locality),
-        }
+        let assignment = unmoved.map_or_else(assign, |known| known.assignment.clone());
+        let stays_apart = known.filter(|known| known.assignment.is_some() && assignment.is_some());
+        let resource = match unmoved.or(stays_apart).filter(|known| known.used.is(&used)) {
+            Some(known) => Arc::clone(&known.resource),
+            None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings),
+        };
+        MadeCluster { used, endpoints, resource, assignment }
     }
 }
 
@@ -188,7 +183,7 @@ fn certificates(
 ) -> BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let served = listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
-    let shown = used.values().filter_map(|used| used.client.as_ref());
+    let shown = used.iter().filter_map(|(_, used)| used.client.as_ref());
     let all: BTreeMap<&Origin, &Arc<Certificate>> =
         served.chain(shown).map(|certificate| (certificate.origin(), certificate)).collect();
     let made = |(origin, certificate): (&Origin, &Arc<Certificate>)| {

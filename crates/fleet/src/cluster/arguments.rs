@@ -7,6 +7,7 @@ use portcullis_api::envoy_proxy::logging::LogLevel;
 
 use super::Fleet;
 use super::program::{ADMIN_SOCKET, BOOTSTRAP, Envoy, Native};
+use crate::bootstrap::WITHOUT_SEARCH;
 
 /// Where our own program lies in the pod of an Envoy.
 pub(super) const PROGRAM: (&str, &str) = ("/opt/portcullis", "/opt/portcullis/portcullis");
@@ -77,6 +78,7 @@ pub(super) fn envoy(fleet: &Fleet, envoy: &Envoy) -> Vec<String> {
     }
     // Nobody takes over the sockets of a pod.
     arguments.push("--disable-hot-restart".to_owned());
+    arguments.push(WITHOUT_SEARCH.to_owned());
     arguments.extend(settings.iter().flat_map(|settings| &settings.extra_args).map(ToString::to_string));
     arguments
 }

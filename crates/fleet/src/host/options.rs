@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::bootstrap::{Bootstrap, Discovery, Metrics, move_to};
+use crate::bootstrap::{Bootstrap, Discovery, Metrics, WITHOUT_SEARCH, move_to};
 
 /// The folder that stands for an Envoy's own where its bootstrap is written for people.
 const USUAL_FOLDER: &str = "/run/portcullis";
@@ -132,6 +132,7 @@ impl Options {
         }
         // No successor takes its sockets: a second Envoy on this host must not look for the shared memory of this one.
         arguments.push("--disable-hot-restart".into());
+        arguments.push(WITHOUT_SEARCH.into());
         arguments.extend(self.extra_args.iter().map(OsString::from));
         arguments
     }

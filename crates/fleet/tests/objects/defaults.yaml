@@ -85,6 +85,7 @@ expect:
                 - "60"
                 - --cpuset-threads
                 - --disable-hot-restart
+                - --ignore-unknown-dynamic-fields
               lifecycle:
                 preStop:
                   exec:

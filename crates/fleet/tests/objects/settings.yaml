@@ -138,6 +138,7 @@ expect:
                 - --concurrency
                 - "4"
                 - --disable-hot-restart
+                - --ignore-unknown-dynamic-fields
                 - --disable-extensions
                 - envoy.filters.http.lua
               env:

@@ -21,6 +21,7 @@ const TAKEN: &[(Option<char>, &str)] = &[
     (None, "drain-time-s"),
     (Some('h'), "help"),
     (None, "hot-restart-version"),
+    (None, "ignore-unknown-dynamic-fields"),
     (None, "log-format"),
     (Some('l'), "log-level"),
     (None, "mode"),

@@ -10,7 +10,7 @@ pub(super) struct Index<'r>(HashMap<&'r HostPattern, Vec<&'r Arc<Route>>>);
 
 impl<'r> Index<'r> {
     pub(super) fn of(routes: &'r [Arc<Route>]) -> Index<'r> {
-        let mut index: HashMap<&HostPattern, Vec<&Arc<Route>>> = HashMap::new();
+        let mut index: HashMap<&HostPattern, Vec<&Arc<Route>>> = HashMap::with_capacity(routes.len());
         for route in routes {
             for hostname in &route.hostnames {
                 let under = index.entry(hostname).or_default();
@@ -24,6 +24,9 @@ impl<'r> Index<'r> {
 
     /// The routes for hostnames that take all hosts of a pattern, those of one hostname together, the most specific first.
     pub(super) fn covering(&self, pattern: &HostPattern) -> Vec<&[&'r Arc<Route>]> {
+        if self.0.is_empty() {
+            return Vec::new();
+        }
         pattern.covering().filter_map(|hostname| self.0.get(&hostname).map(Vec::as_slice)).collect()
     }
 }

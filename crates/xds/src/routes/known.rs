@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Route};
 use prost::bytes::Bytes;
 
-use super::{Upstreams, UsedClusters, renewed};
+use super::{Upstreams, UsedClusters, renew};
 
 #[cfg(test)]
 thread_local! {
@@ -50,6 +50,7 @@ impl KnownHosts {
         let before = std::mem::take(&mut known.hosts);
         let before = if known.bare == bare { before } else { HashMap::new() };
         known.bare = bare;
+        known.hosts.reserve(before.len());
         Renewal { hosts: &mut known.hosts, before }
     }
 
@@ -69,12 +70,12 @@ impl Renewal<'_> {
         make: impl FnOnce(&Upstreams<'_>) -> Bytes,
     ) -> Bytes {
         let known = self.before.remove(pattern).filter(|known| known.holds(&routes));
-        if let Some(known) = known
-            && let Some(used) = renewed(&known.used, upstreams.model)
+        if let Some(mut known) = known
+            && renew(&mut known.used, upstreams.backends)
         {
-            upstreams.note(used.clone(), Vec::new());
+            upstreams.note(&known.used, Vec::new());
             let encoded = known.encoded.clone();
-            self.hosts.insert(pattern.clone(), KnownHost { used, ..known });
+            self.hosts.insert(pattern.clone(), known);
             return encoded;
         }
         #[cfg(test)]
@@ -88,7 +89,7 @@ impl Renewal<'_> {
             let made = KnownHost { routes, used: used.clone(), encoded: encoded.clone() };
             self.hosts.insert(pattern.clone(), made);
         }
-        upstreams.note(used, shared);
+        upstreams.note(&used, shared);
         encoded
     }
 }

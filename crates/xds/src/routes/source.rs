@@ -6,6 +6,7 @@ use std::sync::Arc;
 use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
 
 use super::{KnownHosts, RouteTable, Scheme, Upstreams, clear, over_tls};
+use crate::backends::Backends;
 use crate::resource::Resource;
 
 /// What stands in the place of some rules: another one, or none.
@@ -53,7 +54,8 @@ impl Source {
         let model = Model { clusters: Arc::new(clusters), ..Model::default() };
         let at = Locality::default();
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::of(&model, &at, statistics.unwrap_or_default());
+        let backends = Backends::of(&model);
+        let upstreams = Upstreams::of(&backends, &at, statistics.unwrap_or_default());
         self.table_of(name, &listeners, &upstreams, hosts)
     }
 

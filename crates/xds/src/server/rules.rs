@@ -8,6 +8,7 @@
 #[cfg(test)]
 pub(in crate::server) mod tests;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap};
 use std::mem;
 use std::sync::Arc;
@@ -97,7 +98,7 @@ impl Rules {
 
     /// Begins with another table. Rules that are as they were refused stay dropped.
     fn aim(&mut self, whole: &Arc<Resource>, source: &Source) {
-        let rules = source.rules();
+        let rules = LazyCell::new(|| source.rules()); // mostly none is dropped
         self.dropped
             .retain(|id, dropped| rules.get(id).is_some_and(|rule| means_the_same(rule, &dropped.rule)));
         self.doubted.retain(|id| self.dropped.contains_key(id));

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, Listener, Locality, Model};
+use portcullis_model::{HostPattern, Listener, Locality};
 
+use crate::backends::Backends;
 use crate::resource::Resource;
-use crate::routes::{KnownHosts, Upstreams, UsedCluster, UsedClusters, renewed, same};
+use crate::routes::{KnownHosts, Upstreams, UsedCluster, UsedClusters, renew, same};
 
 /// A listener or route table as it was made, and from what.
 #[derive(Debug)]
@@ -33,22 +34,19 @@ impl Made {
     pub(super) fn anew(
         known: Option<Made>,
         from: MadeFrom,
-        model: &Model,
+        backends: &Backends<'_>,
         at: &Locality,
         make: impl FnOnce(&MadeFrom, &Upstreams<'_>, &mut KnownHosts) -> Option<Arc<Resource>>,
     ) -> Option<Made> {
         let mut hosts = KnownHosts::default();
-        if let Some(known) = known {
-            if known.from.is(&from)
-                && known.shared.is_empty()
-                && let Some(used) = renewed(&known.used, model)
-            {
-                return Some(Made { used, ..known });
+        if let Some(mut known) = known {
+            if known.from.is(&from) && known.shared.is_empty() && renew(&mut known.used, backends) {
+                return Some(known);
             }
             hosts = known.hosts;
         }
         let statistics = from.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::of(model, at, statistics.unwrap_or_default());
+        let upstreams = Upstreams::of(backends, at, statistics.unwrap_or_default());
         let resource = make(&from, &upstreams, &mut hosts)?;
         let (used, shared) = upstreams.used();
         Some(Made { from, resource, used, shared, hosts })

@@ -6,9 +6,10 @@ mod tuned;
 use std::net::{IpAddr, Ipv4Addr};
 
 use portcullis_model::{
-    Action, Age, Certificate, Cluster, ClusterKey, Endpoint, EndpointAddress, Forward, Hostname, Listener,
-    ListenerFilters, ListenerId, ListenerProtocol, Match, PathMatch, Route, RouteOrder, Rule, RuleId, Target,
-    Timeouts, TlsOptions, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, WeightedBackend,
+    Action, Age, Certificate, Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointsKey, Forward,
+    Hostname, Listener, ListenerFilters, ListenerId, ListenerProtocol, Match, PathMatch, Route, RouteOrder,
+    Rule, RuleId, Target, Timeouts, TlsOptions, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
+    WeightedBackend,
 };
 
 use super::*;
