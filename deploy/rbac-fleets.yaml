@@ -20,7 +20,8 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create, delete, patch]
-  # By what the proxies of a fleet prove whose they are; they read no Secret themselves.
+  # By what the proxies of a fleet prove whose they are; they read no Secret themselves. Controllers tell each other in one
+  # what proxies refuse.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, update]

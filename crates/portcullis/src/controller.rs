@@ -80,6 +80,7 @@ impl Controller {
             Translation::Native => Engine::native_fleets(self.upstreams.scope()),
         };
         let (fleets, changes) = Fleets::new(translation);
+        fleets.share_refusals(&self.fleets, client.clone(), self.candidate().identity, election.leading());
         let controllers = engine.controllers();
         let objects = fleets
             .serve(&self.fleets, self.told_on(), controllers, client.clone(), election.leading())

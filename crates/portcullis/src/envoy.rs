@@ -21,7 +21,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::control::DataPlane;
 pub(crate) use process::{EnvoyOptions, Launch, Running, Start};
-pub(crate) use refusals::{Refusals, object};
+pub(crate) use refusals::{Complaints, Refusals, object};
 
 /// What Envoys are served by.
 pub(crate) struct EnvoyPlane {

@@ -22,6 +22,8 @@ mod client;
 mod definitions;
 #[path = "controller/fleet_files.rs"]
 mod fleet_files;
+#[path = "controller/fleet_replicas.rs"]
+mod fleet_replicas;
 #[path = "controller/fleet_rights.rs"]
 mod fleet_rights;
 #[path = "controller/fleets.rs"]

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod heard;
+mod hearsay;
 mod objects;
 mod options;
 mod translation;
@@ -23,10 +24,11 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep_until;
 
 use crate::control::DataPlane;
-use crate::envoy::{Refusals, log_refusal, object};
+use crate::envoy::{Complaints, Refusals, log_refusal, object};
 use crate::exit::Failure;
 pub(super) use heard::ABSENCE;
 use heard::Heard;
+use hearsay::Hearsay;
 pub(super) use objects::Objects;
 use objects::Supplies;
 pub(super) use options::{FleetEngine, FleetOptions, Placing};
@@ -47,6 +49,8 @@ struct State {
     fleets: HashMap<Origin, Served>,
     heard: Heard,
     refusals: Refusals,
+    /// What the proxies of this controller refuse, for other controllers.
+    refused_here: watch::Sender<Complaints>,
     changes: UnboundedSender<Vec<Change>>,
 }
 
@@ -67,6 +71,7 @@ impl Fleets {
             fleets: HashMap::new(),
             heard: Heard::new(Instant::now()),
             refusals: Refusals::default(),
+            refused_here: watch::Sender::default(),
             changes,
         };
         let state = Arc::new(Mutex::new(state));
@@ -103,6 +108,25 @@ impl Fleets {
         let settings = self.translation.settings();
         let supplies = Supplies::new(options, told_on, settings);
         Ok(Objects::start(supplies, options, controllers, client, leading, trust))
+    }
+
+    /// Tells other controllers what proxies refuse here, and hears the same of them.
+    pub(super) fn share_refusals(
+        self: &Arc<Self>,
+        options: &FleetOptions,
+        client: Client,
+        identity: String,
+        leading: watch::Receiver<bool>,
+    ) {
+        let beside = options.secret();
+        let secret = KeptSecret::new(client, &beside.namespace, &format!("{}-refusals", beside.name));
+        let hearsay = Hearsay { secret, identity, leading, here: self.state().refused_here.subscribe() };
+        let fleets = Arc::clone(self);
+        tokio::spawn(hearsay.run(move |elsewhere| {
+            let mut state = fleets.state();
+            let changes = state.refusals.hear_of(elsewhere);
+            state.tell(changes);
+        }));
     }
 
     /// Takes note of what is seen of a fleet; says what is told otherwise than before.
@@ -217,6 +241,10 @@ impl State {
 
     /// Nobody may be interested any more.
     fn tell(&self, changes: Vec<Change>) {
+        let here = self.refusals.here();
+        if *self.refused_here.borrow() != here {
+            self.refused_here.send_replace(here);
+        }
         if !changes.is_empty() {
             let _ = self.changes.send(changes);
         }

@@ -16,6 +16,9 @@ type Subject = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
 /// What is said of it, and on which objects.
 type Words = Vec<(Origin, Arc<str>)>;
 
+/// What is said on each object.
+pub(crate) type Complaints = BTreeMap<Origin, BTreeSet<Arc<str>>>;
+
 /// What proxies refuse at present.
 #[derive(Default)]
 pub(crate) struct Refusals {
@@ -23,6 +26,8 @@ pub(crate) struct Refusals {
     refused: HashMap<Subject, Words>,
     /// Rules of route tables, which serve without them.
     dropped: HashMap<Subject, Words>,
+    /// What proxies of other controllers refuse.
+    elsewhere: Vec<Complaints>,
     told: Told,
 }
 
@@ -86,18 +91,30 @@ impl Refusals {
         self.tell()
     }
 
-    fn tell(&mut self) -> Vec<Change> {
-        let mut words: BTreeMap<ObjectKey, BTreeSet<Arc<str>>> = BTreeMap::new();
-        for (origin, said) in self.refused.values().chain(self.dropped.values()).flatten() {
-            if let Some(object) = object(origin) {
-                words.entry(object).or_default().insert(Arc::clone(said));
-            }
+    /// What the proxies of this process refuse.
+    pub(crate) fn here(&self) -> Complaints {
+        let mut said = Complaints::new();
+        for (origin, words) in self.refused.values().chain(self.dropped.values()).flatten() {
+            said.entry(origin.clone()).or_default().insert(Arc::clone(words));
         }
-        self.told.renew(
-            words
-                .into_iter()
-                .map(|(object, words)| Report::EngineRefused(object, words.into_iter().collect())),
-        )
+        said
+    }
+
+    /// Takes what those of other controllers refuse; gives what is told otherwise than before.
+    pub(crate) fn hear_of(&mut self, elsewhere: Vec<Complaints>) -> Vec<Change> {
+        self.elsewhere = elsewhere;
+        self.tell()
+    }
+
+    fn tell(&mut self) -> Vec<Change> {
+        let mut said = self.here();
+        for (origin, words) in self.elsewhere.iter().flatten() {
+            said.entry(origin.clone()).or_default().extend(words.iter().cloned());
+        }
+        let report = |(origin, words): (Origin, BTreeSet<_>)| {
+            Some(Report::EngineRefused(object(&origin)?, words.into_iter().collect()))
+        };
+        self.told.renew(said.into_iter().filter_map(report))
     }
 }
 
