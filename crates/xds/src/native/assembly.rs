@@ -16,6 +16,7 @@ use crate::resource::ResourceType;
 use build::Builder;
 use held::{Held, Lacking};
 use routes::Attached;
+use upstreams::Asked;
 
 /// Puts together what comes, in whatever order and however much at once.
 ///
@@ -25,7 +26,7 @@ use routes::Attached;
 #[derive(Default)]
 pub struct Assembly {
     held: Held,
-    /// Whether something came since a model was last made.
+    /// Whether something came for which the model has to be made anew.
     changed: bool,
     complete: Option<Complete>,
     lacking: Option<Lacking>,
@@ -37,6 +38,30 @@ struct Complete {
     model: Arc<Model>,
     listeners: HashMap<Reference, Arc<Listener>>,
     routes: HashMap<Reference, Attached>,
+    asked: Asked,
+}
+
+impl Complete {
+    /// Follows a change of these resources, where that takes no walk through all routes; says whether it did.
+    ///
+    /// Most responses are such: endpoints move, and backends come before a rule leads to them and go after none does.
+    fn follow(&mut self, kind: ResourceType, names: &[String], held: &Held) -> bool {
+        let mut names = names.iter().map(String::as_str);
+        match kind {
+            ResourceType::NativeCluster => !names.any(|name| self.asked.clusters.contains(name)),
+            ResourceType::NativeEndpoints => {
+                for name in names.filter(|name| self.asked.endpoints.contains(*name)) {
+                    let Ok(Some(now)) = held.endpoints.get(kind, name) else { return false };
+                    if self.model.endpoints.get(&now.key) != Some(now) {
+                        let endpoints = &mut Arc::make_mut(&mut self.model).endpoints;
+                        Arc::make_mut(endpoints).insert(now.key.clone(), Arc::clone(now));
+                    }
+                }
+                true
+            }
+            _ => false,
+        }
+    }
 }
 
 impl Assembly {
@@ -49,8 +74,12 @@ impl Assembly {
     /// Takes one response, which is of one type; returns what of it cannot be used. Types of other engines have nothing that
     /// can.
     pub fn apply(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
-        self.changed = true;
-        self.held.apply(kind, changed, removed)
+        let is_current = !self.changed && self.lacking.is_none() && !self.held.is_partly_outdated();
+        let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
+        let refused = self.held.apply(kind, changed, removed);
+        let current = self.complete.as_mut().filter(|_| is_current);
+        self.changed = !current.is_some_and(|complete| complete.follow(kind, &names, &self.held));
+        refused
     }
 
     /// The model that the resources make. None before all types have come and every reference leads somewhere; while a later

@@ -69,6 +69,46 @@ proptest! {
             had = &goal.1;
         }
     }
+
+    /// Backends come, move, go and are not understood. The oracle is made anew each time, by a word about ports.
+    #[test]
+    fn a_model_that_follows_backends_is_the_one_that_would_be_made_anew(
+        one in any::<prop::sample::Index>(),
+        other in any::<prop::sample::Index>(),
+        steps in prop::collection::vec((any::<prop::sample::Index>(), 0..8_u8), 1..20),
+    ) {
+        let (model, resources) = one.get(&MODELS);
+        let mut moved = Model::clone(model);
+        Arc::make_mut(&mut moved.endpoints).values_mut().for_each(|all| Arc::make_mut(all).endpoints.clear());
+        let mut backends = [resources.clone(), written(&Arc::new(moved)), other.get(&MODELS).1.clone()].concat();
+        backends.retain(|(kind, _)| matches!(kind, ResourceType::NativeCluster | ResourceType::NativeEndpoints));
+        prop_assume!(!backends.is_empty());
+
+        let [mut following, mut oracle] = [(); 2].map(|()| {
+            let mut assembly = Assembly::new();
+            for kind in ResourceType::NATIVE {
+                let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
+                assembly.apply(kind, of_kind.collect(), &[]);
+            }
+            assembly.model().unwrap();
+            assembly
+        });
+        for (which, how) in steps {
+            let (kind, one) = which.get(&backends).clone();
+            let (changed, gone) = match how {
+                0 => (vec![], vec![one.name]),
+                1 => (vec![Received { body: Vec::new(), ..one }], vec![]),
+                _ => (vec![one], vec![]),
+            };
+            following.apply(kind, changed.clone(), &gone);
+            oracle.apply(ResourceType::NativePort, Vec::new(), &[]);
+            oracle.apply(kind, changed, &gone);
+            let (model, anew) = (following.model().unwrap(), oracle.model().unwrap());
+            prop_assert_eq!((&model.ports, &model.clusters), (&anew.ports, &anew.clusters));
+            prop_assert_eq!(&model.endpoints, &anew.endpoints);
+            prop_assert_eq!(following.awaits(), oracle.awaits());
+        }
+    }
 }
 
 /// Before every type has come, be it with nothing, there is no model: what is not yet known to be nothing may be something.

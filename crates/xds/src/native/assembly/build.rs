@@ -65,7 +65,12 @@ impl<'a> Builder<'a> {
         }
         let (clusters, endpoints) = self.upstreams.used();
         let model = self.model(ports, clusters, endpoints);
-        Ok(Complete { model, listeners: self.listeners, routes: self.routes.attached() })
+        Ok(Complete {
+            model,
+            listeners: self.listeners,
+            routes: self.routes.attached(),
+            asked: self.upstreams.asked,
+        })
     }
 
     fn model(

@@ -87,7 +87,7 @@ impl Held {
     }
 
     /// Whether something serves on though the version after it was refused.
-    fn is_partly_outdated(&self) -> bool {
+    pub(super) fn is_partly_outdated(&self) -> bool {
         let Held { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
         !(ports.outdated.is_empty()
             && listeners.outdated.is_empty()

@@ -1,6 +1,6 @@
 //! Clusters, their endpoints, and what proves who somebody is.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use portcullis_model::{
@@ -21,6 +21,14 @@ pub(super) struct Upstreams<'a> {
     /// None where it cannot be spoken to.
     clusters: HashMap<ClusterKey, Option<Arc<Cluster>>>,
     endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
+    pub(super) asked: Asked,
+}
+
+/// The names that were looked up for a model, be it in vain: what has another name is nothing to it.
+#[derive(Default)]
+pub(super) struct Asked {
+    pub(super) clusters: HashSet<String>,
+    pub(super) endpoints: HashSet<Reference>,
 }
 
 /// All clusters, and where they are.
@@ -28,7 +36,13 @@ type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endp
 
 impl<'a> Upstreams<'a> {
     pub(super) fn new(held: &'a Held, before: Option<&'a Model>) -> Upstreams<'a> {
-        Upstreams { held, before, clusters: HashMap::new(), endpoints: BTreeMap::new() }
+        Upstreams {
+            held,
+            before,
+            clusters: HashMap::new(),
+            endpoints: BTreeMap::new(),
+            asked: Asked::default(),
+        }
     }
 
     /// Those that something led to.
@@ -40,7 +54,9 @@ impl<'a> Upstreams<'a> {
     /// A cluster; nothing if it cannot be spoken to.
     pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Lacking> {
         if !self.clusters.contains_key(key) {
-            let cluster = self.made(key)?;
+            let name = key.to_string();
+            let cluster = self.made(key, &name)?;
+            self.asked.clusters.insert(name);
             if cluster.is_some() {
                 self.lead_to(&key.endpoints)?;
             }
@@ -49,9 +65,8 @@ impl<'a> Upstreams<'a> {
         Ok(self.clusters.get(key).and_then(Option::as_ref))
     }
 
-    fn made(&self, key: &ClusterKey) -> Result<Option<Arc<Cluster>>, Lacking> {
-        let name = key.to_string();
-        let Some(body) = self.held.clusters.get(ResourceType::NativeCluster, &name)? else {
+    fn made(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, Lacking> {
+        let Some(body) = self.held.clusters.get(ResourceType::NativeCluster, name)? else {
             return Ok(None);
         };
         let before = self.before.and_then(|model| model.clusters.get(key));
@@ -68,7 +83,9 @@ impl<'a> Upstreams<'a> {
     /// Takes down where a cluster is. What was refused is nowhere.
     fn lead_to(&mut self, key: &EndpointsKey) -> Result<(), Lacking> {
         if !self.endpoints.contains_key(key) {
-            let held = self.held.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key))?;
+            let name = names::endpoints(key);
+            let held = self.held.endpoints.get(ResourceType::NativeEndpoints, &name)?;
+            self.asked.endpoints.insert(name);
             let before = self.before.and_then(|model| model.endpoints.get(key));
             let nowhere = || kept(before, Endpoints { key: key.clone(), endpoints: Vec::new() });
             self.endpoints.insert(key.clone(), held.map_or_else(nowhere, Arc::clone));
