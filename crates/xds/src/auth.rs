@@ -9,6 +9,7 @@
 
 mod claims;
 mod question;
+pub(crate) mod refusals;
 
 use std::collections::BTreeMap;
 
@@ -88,7 +89,14 @@ pub(crate) fn of_rule(rule: &Rule, site: &Site<'_>) -> Switches {
 
 /// Nobody is asked about requests that fail anyway.
 fn steps_of(rule: &Rule, site: &Site<'_>) -> BTreeMap<String, Step> {
-    steps(rule.auths().filter(|_| !matches!(rule.action, Action::Fail(_))), Asker::Rule, site)
+    let mut steps =
+        steps(rule.auths().filter(|_| !matches!(rule.action, Action::Fail(_))), Asker::Rule, site);
+    let forwards =
+        matches!(&rule.action, Action::Forward(to) if to.backends.iter().any(|one| one.weight > 0));
+    if !steps.is_empty() && rule.cors().is_some() && !forwards {
+        steps.insert(refusals::NAME.to_owned(), refusals::step());
+    }
+    steps
 }
 
 /// The filters that ask these services in turn. Names sort in that order, and are the same for rules that ask alike.

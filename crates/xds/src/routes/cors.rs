@@ -4,6 +4,7 @@
 //! A match of a rule with CORS becomes: routes that answer preflight requests, of origins that may and of others, which come
 //! before everything else of the virtual host; and the rule's own routes, first for origins that may and then for all others.
 
+use std::mem::take;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -14,6 +15,7 @@ use portcullis_model::{Cors, HeaderName, Listed, Match, OriginPattern, Origins};
 use super::matching::{header, narrowed, quoted, route_match};
 use super::rule::formatted;
 use super::shape::{Action, Route};
+use crate::auth::refusals;
 use crate::values::{exact, matcher, regex};
 
 const ORIGIN: &str = "origin";
@@ -45,7 +47,16 @@ pub(super) fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     let allowed = allowed(cors);
     let admitted = plain.clone().into_iter().map(|route| told(cors, narrowed(decided(route), &allowed)));
     let others = plain.into_iter().map(|route| varied(cors, decided(route)));
-    admitted.chain(others).collect()
+    admitted.chain(others).map(for_refusals_too).collect()
+}
+
+/// Leaves the changes of answers to the filter for that, where the route has it.
+fn for_refusals_too(mut route: Route) -> Route {
+    if let Some(switch) = route.typed_per_filter_config.get_mut(refusals::NAME) {
+        let removed = take(&mut route.response_headers_to_remove);
+        *switch = refusals::changing(removed, take(&mut route.response_headers_to_add));
+    }
+    route
 }
 
 /// The preflight requests for what a match takes: headers that it asks for are announced, or there already.

@@ -105,3 +105,28 @@ fn a_backend_sees_the_word_of_a_grpc_service_or_no_request() {
         }
     }
 }
+
+/// A page may read a refusal as it may any answer of the rule, be it one that only redirects.
+#[test]
+fn a_refusal_has_the_cors_of_a_rule_without_backends() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let rule = "- filters:
+    - {type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: gate, port: 80}, http: {}}}
+    - {type: CORS, cors: {allowOrigins: ['https://app.test']}}
+    - {type: RequestRedirect, requestRedirect: {hostname: b.test}}
+  - backendRefs";
+    let guarded = manifests::served(port).replace("- backendRefs", rule);
+    fs::write(folder.path().join("all.yaml"), guarded + &manifests::service("gate", gate::start())).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    for ip in [NATIVE, ENVOY] {
+        for (word, status) in [("bad", 401), ("good", 302)] {
+            let mut connection = Connection::open((ip, port).into()).unwrap();
+            let fields = format!("Host: a.test\r\nOrigin: https://app.test\r\nAuthorization: {word}");
+            connection.send(format!("GET / HTTP/1.1\r\n{fields}\r\n\r\n").as_bytes()).unwrap();
+            let answer = connection.receive("GET").unwrap();
+            let told = ["access-control-allow-origin", "vary"].map(|name| answer.header(name));
+            assert_eq!((answer.status, told), (status, [Some("https://app.test"), Some("Origin")]), "{ip}");
+        }
+    }
+}
