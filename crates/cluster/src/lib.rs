@@ -21,6 +21,7 @@ mod connect;
 mod discovery;
 mod feed;
 mod fleets;
+mod flights;
 mod kinds;
 mod leases;
 mod limits;

@@ -22,9 +22,9 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::{ChangeSet, ReportKey, Store};
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::{AbortHandle, JoinSet};
 use tracing::warn;
 
+use crate::flights::{Clearance, Flights};
 use crate::requests::{self, Refusal};
 use crate::writer::{FIELD_MANAGER, pace};
 use difference::{Action, Sent};
@@ -44,8 +44,7 @@ pub struct ServiceWriter {
     wanted: HashSet<ObjectKey>,
     /// What was asked last about each object, and what was known of it then.
     sent: HashMap<ObjectKey, Sent>,
-    tasks: JoinSet<()>,
-    under_way: HashMap<ObjectKey, AbortHandle>,
+    flights: Flights<ObjectKey>,
     permits: Arc<Semaphore>,
 }
 
@@ -60,8 +59,7 @@ impl ServiceWriter {
             leading,
             wanted: HashSet::new(),
             sent: HashMap::new(),
-            tasks: JoinSet::new(),
-            under_way: HashMap::new(),
+            flights: Flights::new(),
             permits,
         }
     }
@@ -83,45 +81,34 @@ impl ServiceWriter {
     /// Call it with a complete store, after each change that touches it and after each change of leadership.
     /// `accepted` says whether a ListenerSet is accepted: ports of others are not exposed.
     pub fn update(&mut self, store: &Store, accepted: &dyn Fn(&ObjectKey) -> bool) {
-        while self.tasks.try_join_next().is_some() {}
         if !*self.leading.borrow_and_update() {
-            self.tasks.abort_all();
-            self.under_way.clear();
+            self.flights.abort();
             self.sent.clear();
             return;
         }
         let (wanted, sent) = (&mut self.wanted, &mut self.sent);
         let actions = difference::actions(store, &self.controllers, accepted, wanted, sent);
-        self.under_way.retain(|key, task| {
-            let is_due = sent.contains_key(key);
-            if !is_due {
-                task.abort();
-            }
-            is_due
-        });
+        self.flights.retain(|key| sent.contains_key(key));
         for action in actions {
-            let key = action.key().clone();
-            let flight =
-                carry_out(self.client.clone(), Arc::clone(&self.permits), self.leading.clone(), action);
-            let task = self.tasks.spawn(flight);
-            if let Some(before) = self.under_way.insert(key, task) {
-                before.abort();
-            }
+            self.flights.begin(action.key().clone(), |clearance| {
+                carry_out(self.client.clone(), Arc::clone(&self.permits), self.leading.clone(), clearance, action)
+            });
         }
     }
 }
 
-/// Tries until it succeeds, another one owns the object, or this controller leads no more.
+/// Tries until it succeeds or is called off, another one owns the object, or this controller leads no more.
 async fn carry_out(
     client: Client,
     permits: Arc<Semaphore>,
     mut leading: watch::Receiver<bool>,
+    mut clearance: Clearance,
     action: Action,
 ) {
     let work = async {
         let mut delays = pace::delays();
         loop {
-            let Ok(permit) = permits.acquire().await else { return };
+            let Some(Ok(permit)) = clearance.wait(permits.acquire()).await else { return };
             let result = tokio::time::timeout(PATIENCE, attempt(&client, &action)).await;
             drop(permit);
             match result.unwrap_or_else(|_| Err(Refusal::silence(PATIENCE))) {
@@ -135,7 +122,7 @@ async fn carry_out(
                     warn!(object = %action.key(), %refusal, "a Service of a Gateway is not written; it is tried again");
                 }
             }
-            tokio::time::sleep(delays.next().unwrap_or(PATIENCE)).await;
+            clearance.wait(tokio::time::sleep(delays.next().unwrap_or(PATIENCE))).await;
         }
     };
     tokio::select! {

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::difference::Action;
 use super::held::{Id, path};
 use super::work::Told;
+use crate::flights::Clearance;
 use crate::requests::{self, Refusal};
 use crate::writer::{FIELD_MANAGER, pace};
 
@@ -31,23 +32,26 @@ pub(super) struct Airspace {
 
 impl Airspace {
     /// Does one after the other, each until it succeeds, and tells of the first that fails in the meantime.
-    pub(super) async fn carry_out(self, owner: Arc<str>, actions: Vec<Action>) {
+    pub(super) async fn carry_out(self, owner: Arc<str>, actions: Vec<Action>, mut clearance: Clearance) {
         for action in &actions {
             let mut delays = pace::delays();
-            while let Err(refusal) = self.attempt(action).await {
+            loop {
+                let Some(outcome) = self.attempt(action, &mut clearance).await else { return };
+                let Err(refusal) = outcome else { break };
                 let why: Arc<str> = told(action, &refusal).into();
                 tracing::warn!(owner = &*owner, "a fleet is not as it should be; it is tried again: {why}");
                 let _ = self.tell.send(Told::Failed(Arc::clone(&owner), why)).await;
-                sleep(delays.next().unwrap_or(LONGEST_PAUSE)).await;
+                clearance.wait(sleep(delays.next().unwrap_or(LONGEST_PAUSE))).await;
             }
         }
         let _ = self.tell.send(Told::Done(owner)).await;
     }
 
-    async fn attempt(&self, action: &Action) -> Result<(), Refusal> {
-        let Ok(_permit) = self.permits.acquire().await else { return Ok(()) };
+    /// Nothing if the flight is called off before its turn.
+    async fn attempt(&self, action: &Action, clearance: &mut Clearance) -> Option<Result<(), Refusal>> {
+        let _permit = clearance.wait(self.permits.acquire()).await?.ok()?;
         let asked = timeout(PATIENCE, ask(&self.client, action)).await;
-        asked.unwrap_or_else(|_| Err(Refusal::silence(PATIENCE)))
+        Some(asked.unwrap_or_else(|_| Err(Refusal::silence(PATIENCE))))
     }
 }
 

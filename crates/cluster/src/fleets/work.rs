@@ -9,7 +9,7 @@ use portcullis_api::ObjectKey;
 use portcullis_fleet::cluster::Resource;
 use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::difference::{Action, abandoned, actions};
@@ -17,6 +17,7 @@ use super::flight::Airspace;
 use super::held::{Held, Subject, follow};
 use super::standing::standing;
 use super::{Demand, Demands, FleetNews};
+use crate::flights::Flights;
 use crate::limits::SIGNALS_WAITING;
 use crate::signal::Event;
 
@@ -41,7 +42,6 @@ struct Begun {
     actions: Vec<Action>,
     /// What was held then, of what the actions are about: a change of it is a reason to try again.
     basis: Vec<Option<u64>>,
-    task: AbortHandle,
 }
 
 pub(super) struct Work {
@@ -57,7 +57,8 @@ pub(super) struct Work {
     failures: BTreeMap<Arc<str>, Arc<str>>,
     /// What was told last of each fleet.
     news: BTreeMap<ObjectKey, FleetNews>,
-    tasks: JoinSet<()>,
+    flights: Flights<Arc<str>>,
+    watches: JoinSet<()>,
     follows_nodes: bool,
 }
 
@@ -82,7 +83,8 @@ impl Work {
             begun: BTreeMap::new(),
             failures: BTreeMap::new(),
             news: BTreeMap::new(),
-            tasks: JoinSet::new(),
+            flights: Flights::new(),
+watches: JoinSet::new(),
             follows_nodes: false,
         }
     }
@@ -109,14 +111,13 @@ impl Work {
                 changed = self.demands.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
                 Some(told) = self.told.recv() => self.take(told),
-                Some(_) = self.tasks.join_next() => continue,
             }
             due.get_or_insert_with(|| Instant::now() + GATHERING);
         }
     }
 
     fn follow(&mut self, subject: Subject) {
-        self.tasks.spawn(follow(self.airspace.client.clone(), subject, self.airspace.tell.clone()));
+        self.watches.spawn(follow(self.airspace.client.clone(), subject, self.airspace.tell.clone()));
     }
 
     fn take(&mut self, told: Told) {
@@ -136,7 +137,7 @@ impl Work {
         if *self.leading.borrow_and_update() {
             self.write(&demands);
         } else {
-            self.begun.values().for_each(|begun| begun.task.abort());
+            self.flights.abort();
             self.begun.clear();
             self.failures.clear();
         }
@@ -169,11 +170,8 @@ impl Work {
             due.entry(owner.into()).or_default().push(action);
         }
         due.retain(|_, actions| !actions.is_empty());
-        let gone: Vec<Arc<str>> =
-            self.begun.keys().filter(|owner| !due.contains_key(*owner)).cloned().collect();
-        for owner in gone {
-            self.end(&owner);
-        }
+        self.begun.retain(|owner, _| due.contains_key(owner));
+        self.flights.retain(|owner| due.contains_key(owner));
         for (owner, actions) in due {
             let basis =
                 actions.iter().map(|action| self.held.get(action.id()).map(|held| held.print)).collect();
@@ -181,19 +179,13 @@ impl Work {
             if before.is_some_and(|before| before.actions == actions && before.basis == basis) {
                 continue;
             }
-            self.end(&owner);
-            let flight = self.airspace.clone().carry_out(Arc::clone(&owner), actions.clone());
-            let task = self.tasks.spawn(flight);
-            self.begun.insert(owner, Begun { actions, basis, task });
+            self.flights.begin(Arc::clone(&owner), |clearance| {
+                self.airspace.clone().carry_out(Arc::clone(&owner), actions.clone(), clearance)
+            });
+            self.begun.insert(owner, Begun { actions, basis });
         }
         // Those that are done, or were ended, have nothing to say any more.
         self.failures.retain(|owner, _| self.begun.contains_key(owner));
-    }
-
-    fn end(&mut self, owner: &Arc<str>) {
-        if let Some(before) = self.begun.remove(owner) {
-            before.task.abort();
-        }
     }
 
     fn speak(&mut self, demands: &Demands) {

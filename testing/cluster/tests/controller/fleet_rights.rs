@@ -7,7 +7,9 @@ use std::{
 
 use k8s_openapi::api::{
     apps::v1::{DaemonSet, Deployment},
+    autoscaling::v2::HorizontalPodAutoscaler,
     core::v1::{Secret, ServiceAccount},
+    policy::v1::PodDisruptionBudget,
 };
 use kube::{Api, Resource, ResourceExt, runtime::wait::await_condition};
 use portcullis_cluster_testing::{controller::ENVOY_CLASS, rights};
@@ -78,6 +80,8 @@ impl Stage {
                 [proxy("envoyDeployment", "first", &scaled(label), label), gateway(ENVOY_CLASS, "web")];
             self.cluster.apply(&changed.join("---\n")).unwrap();
             labelled(deployments(), name, label).await;
+            labelled(Api::<HorizontalPodAutoscaler>::namespaced(self.client.clone(), SITE), name, label).await;
+            labelled(Api::<PodDisruptionBudget>::namespaced(self.client.clone(), SITE), name, label).await;
         }
         // Another account, another workload, and neither an autoscaler nor a budget.
         for label in ["c", "d"] {
@@ -105,12 +109,13 @@ impl Stage {
 async fn fleets_use_every_right_that_they_have() {
     let Some(mut stage) = Stage::of_fleets("fleet-rights", "envoy").await else { return };
     let name = format!("web-{ENVOY_CLASS}");
-    stage.change_a_fleet(&name).await;
-    stage.lose_the_authority(&name).await;
-    // Watches begin with a list where an API server does not stream them.
+    // Watches begin with a list where an API server does not stream them. This comes first: one that is killed takes the
+    // last lines of its log along.
     stage.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
     assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
     stage.start_controller_of_fleets("envoy");
+    stage.change_a_fleet(&name).await;
+    stage.lose_the_authority(&name).await;
     // The Gateway becomes somebody else's, and nothing of its fleet stays.
     let other = r#"{"spec": {"gatewayClassName": "of-nobody"}}"#;
     let site = format!("--namespace={SITE}");
