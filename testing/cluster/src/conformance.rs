@@ -62,12 +62,12 @@ impl Engine {
         }
     }
 
-    /// The name of its report.
-    fn report(self) -> &'static str {
+    /// The name of a file of its run, which runs of other engines leave alone.
+    fn file(self, name: &str) -> String {
         match self {
-            Self::Native => "native-report.yaml",
-            Self::NativeFleet => "native-fleet-report.yaml",
-            Self::Envoy => "envoy-report.yaml",
+            Self::Native => format!("native-{name}"),
+            Self::NativeFleet => format!("native-fleet-{name}"),
+            Self::Envoy => format!("envoy-{name}"),
         }
     }
 }
@@ -89,7 +89,7 @@ pub struct Judgement {
 
 /// Starts a cluster, the release build of the controller in it, and the suite or one test of it; waits for
 /// the end. The files are in `target/conformance`; beside those of the
-/// [`Judgement`] `audit.log`, what the controller asked of the API server.
+/// [`Judgement`] `<engine>-audit.log`, what the controller asked of the API server.
 ///
 /// # Errors
 /// When the suite could not be run. That a test failed is no error.
@@ -112,8 +112,8 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     }
     // The suite reads the features that the class claims before it waits for anything.
     cluster.await_class(CONTROLLER, engine.class()).await?;
-    let log = folder.join("suite.log");
-    let report = test.is_none().then(|| folder.join(engine.report()));
+    let log = folder.join(engine.file("suite.log"));
+    let report = test.is_none().then(|| folder.join(engine.file("report.yaml")));
     let mut command = cluster.command(suite);
     command.current_dir(&folder).args(common_flags(&cluster, engine));
     match (test, &report) {
@@ -122,9 +122,9 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
         (None, None) => &mut command,
     };
     let passed = output::tee(&mut command, &log)?;
-    let controller_log = folder.join("controller.log");
+    let controller_log = folder.join(engine.file("controller.log"));
     keep(&cluster, CONTROLLER, &controller_log)?;
-    let audit = folder.join("audit.log");
+    let audit = folder.join(engine.file("audit.log"));
     keep(&cluster, "audit", &audit)?;
     let mut unused = if test.is_none() && engine == Engine::Native {
         rights::unused(rights::CONTROLLER, &audit)?
