@@ -19,6 +19,9 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_
 use envoy_types::pb::envoy::extensions::filters::http::filter_chain::v3::{
     FilterChain, FilterChainConfig, FilterChainConfigPerRoute,
 };
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute, Mutations,
+};
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpFilter, http_filter,
 };
@@ -51,6 +54,14 @@ struct Step {
     on: Any,
     /// What keeps it from acting, if it would otherwise.
     off: Option<Any>,
+}
+
+impl Step {
+    /// A filter that changes headers so, on the routes that turn it on.
+    fn mutating(mutations: Mutations) -> Step {
+        let on = any(&HeaderMutationPerRoute { mutations: Some(mutations) });
+        Step { config: any(&HeaderMutation::default()), on, off: None }
+    }
 }
 
 /// The place of asking among a manager's filters. It costs nothing at hosts where nobody asks.

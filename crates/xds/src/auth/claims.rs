@@ -7,15 +7,12 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
 };
 use envoy_types::pb::envoy::config::core::v3::HeaderValue;
-use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
-    HeaderMutation, HeaderMutationPerRoute, Mutations,
-};
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::Step;
 use super::question::FIXED;
 use crate::routes::formatted;
-use crate::values::any;
 
 /// Takes the claims out of a request.
 pub(super) fn before(auth: &ExternalAuth) -> Option<Step> {
@@ -58,9 +55,5 @@ fn value_of(name: &str) -> String {
 
 fn mutation(actions: impl Iterator<Item = Action>) -> Option<Step> {
     let request_mutations: Vec<Mutation> = actions.map(|action| Mutation { action: Some(action) }).collect();
-    (!request_mutations.is_empty()).then(|| {
-        let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
-        let on = any(&HeaderMutationPerRoute { mutations });
-        Step { config: any(&HeaderMutation::default()), on, off: None }
-    })
+    (!request_mutations.is_empty()).then(|| Step::mutating(Mutations { request_mutations, ..Mutations::default() }))
 }

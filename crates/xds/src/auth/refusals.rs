@@ -7,25 +7,22 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
 };
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
-use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
-    HeaderMutation, HeaderMutationPerRoute, Mutations,
-};
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use envoy_types::pb::google::protobuf::Any;
 
 use super::Step;
-use crate::values::any;
 
 /// The filter's name.
 pub(crate) const NAME: &str = "rule/answer";
 
 /// The filter, which changes nothing until a route says what.
 pub(super) fn step() -> Step {
-    Step { config: any(&HeaderMutation::default()), on: changing(Vec::new(), Vec::new()), off: None }
+    Step::mutating(Mutations::default())
 }
 
 /// What has the filter remove headers of answers, and then add some.
 pub(crate) fn changing(removed: Vec<String>, added: Vec<HeaderValueOption>) -> Any {
     let actions = removed.into_iter().map(Action::Remove).chain(added.into_iter().map(Action::Append));
     let response_mutations = actions.map(|action| Mutation { action: Some(action) }).collect();
-    any(&HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations, ..Mutations::default() }) })
+    Step::mutating(Mutations { response_mutations, ..Mutations::default() }).on
 }
