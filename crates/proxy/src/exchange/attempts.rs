@@ -75,7 +75,7 @@ impl<'r> Attempts<'r> {
 
     /// The policy, while it has an attempt left.
     pub(super) fn policy(&self) -> Option<&'r Retry> {
-        self.rule.retry.as_ref().filter(|retry| self.followed < retry.attempts)
+        self.rule.retry.as_deref().filter(|retry| self.followed < retry.attempts)
     }
 
     /// What follows a failure; none if that is the last word.

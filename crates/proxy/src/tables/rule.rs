@@ -9,6 +9,7 @@ use portcullis_model::{
     WeightedBackend,
 };
 use portcullis_routing::Scheme;
+use smallvec::SmallVec;
 
 use super::clusters::Clusters;
 use crate::filters::{CompiledAuth, CompiledRedirect, Filters};
@@ -32,7 +33,7 @@ pub(crate) struct Treatment {
     pub(crate) filters: Filters,
     pub(crate) request_timeout: Option<Duration>,
     pub(crate) backend_timeout: Option<Duration>,
-    pub(crate) retry: Option<Retry>,
+    pub(crate) retry: Option<Box<Retry>>,
 }
 
 /// Who is asked whether a request may pass.
@@ -56,7 +57,7 @@ pub(crate) struct CompiledMirror {
 #[derive(Debug)]
 pub(crate) enum CompiledAction {
     Forward(Shares),
-    Redirect(CompiledRedirect),
+    Redirect(Box<CompiledRedirect>),
     Fail(Refusal),
 }
 
@@ -87,12 +88,19 @@ pub(crate) enum CompiledTarget {
 /// one, a backend's turns lie evenly among the others'.
 #[derive(Debug)]
 pub(crate) struct Shares {
-    backends: Box<[Backend]>,
+    /// The only one lies here, and costs no further miss of the cache.
+    backends: SmallVec<[Backend; 1]>,
+    /// None if there is nothing to choose.
+    turns: Option<Box<Turns>>,
+}
+
+#[derive(Debug)]
+struct Turns {
     /// The end of each backend's places.
     ends: Box<[u64]>,
     total: u64,
     stride: u64,
-    /// Requests so far, of each worker; empty if there is nothing to choose.
+    /// Requests so far, of each worker.
     counts: Box<[Count]>,
 }
 
@@ -121,7 +129,7 @@ impl CompiledRule {
                 filters: Filters::compile(&rule.filters),
                 request_timeout,
                 backend_timeout: rule.timeouts.backend_request,
-                retry: rule.retry.clone(),
+                retry: rule.retry.clone().map(Box::new),
             },
             asks: asks.unwrap_or_default(),
             mirrors: rule
@@ -139,7 +147,7 @@ impl CompiledRule {
                 )),
                 Action::Redirect(redirect) => {
                     match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
-                        Ok(redirect) => CompiledAction::Redirect(redirect),
+                        Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
                         Err(error) => {
                             let (route, rule) = (&rule.id.route, rule.id.index);
                             tracing::warn!(%route, rule, %error, "a rule answers 500");
@@ -224,10 +232,10 @@ impl Shares {
             total
         });
         let ends: Box<[u64]> = ends.collect();
-        let counted = if backends.len() > 1 { workers } else { 0 };
         let first = |worker: usize| u32::try_from(worker as u64 % total.max(1)).unwrap_or(0);
-        let counts = (0..counted).map(|worker| Count(AtomicU32::new(first(worker))));
-        Shares { backends: backends.into(), ends, total, stride: stride(total), counts: counts.collect() }
+        let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
+        let turns = || Box::new(Turns { ends, total, stride: stride(total), counts: counts.collect() });
+        Shares { turns: (backends.len() > 1).then(turns), backends: backends.into_iter().collect() }
     }
 
     /// Whether a backend with a share is this cluster.
@@ -244,6 +252,12 @@ impl Shares {
     }
 
     fn next_index(&self, worker: usize) -> usize {
+        self.turns.as_ref().map_or(0, |turns| turns.next(worker))
+    }
+}
+
+impl Turns {
+    fn next(&self, worker: usize) -> usize {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
         let following = number + 1;
@@ -273,6 +287,12 @@ mod tests {
         let refusal = Refusal { status: 500, reason: Reason::BackendInvalid };
         let backend = || Backend { filters: Filters::default(), target: CompiledTarget::Fail(refusal) };
         Shares::new(weights.iter().map(|_| backend()).collect(), weights, 2)
+    }
+
+    /// Among thousands of rules none is in the cache when its request comes.
+    #[test]
+    fn a_rule_with_its_backend_fits_in_two_cache_lines() {
+        assert!(size_of::<CompiledRule>() <= 128, "{} bytes", size_of::<CompiledRule>());
     }
 
     /// Weights are exact over time per worker.
