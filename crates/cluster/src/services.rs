@@ -91,7 +91,13 @@ impl ServiceWriter {
         self.flights.retain(|key| sent.contains_key(key));
         for action in actions {
             self.flights.begin(action.key().clone(), |clearance| {
-                carry_out(self.client.clone(), Arc::clone(&self.permits), self.leading.clone(), clearance, action)
+                carry_out(
+                    self.client.clone(),
+                    Arc::clone(&self.permits),
+                    self.leading.clone(),
+                    clearance,
+                    action,
+                )
             });
         }
     }

@@ -35,7 +35,7 @@ pub(crate) struct InBuf {
     data: Box<[u8]>,
     start: usize,
     end: usize,
-    /// The next buffer is a large one.
+    /// The next read takes a large buffer.
     large: bool,
 }
 
@@ -71,10 +71,9 @@ impl InBuf {
         InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
     }
 
-    /// Lets the next read be larger if the last one filled the buffer, and smaller again if it filled little.
-    pub(crate) fn adapt(&mut self) {
-        let read = self.end - self.start;
-        self.large = if self.large { read > READ } else { self.end == READ };
+    /// Lets the next read take up to [`BULK`] bytes, unless something waits here.
+    pub(crate) fn expect_bulk(&mut self) {
+        self.large = true;
     }
 
     /// What was read and not used.
@@ -113,12 +112,22 @@ impl InBuf {
         Poll::Ready(Ok(read))
     }
 
+    /// Takes in up to [`BULK`] bytes from a source that need not be waited for.
+    pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
+        self.expect_bulk();
+        self.make_room(BULK);
+        source.read_exact(self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?)?;
+        self.end += len;
+        Ok(())
+    }
+
     fn make_room(&mut self, limit: usize) {
-        if self.is_empty() && self.large != (self.data.len() == BULK) {
+        let large = std::mem::take(&mut self.large);
+        if self.is_empty() && large != (self.data.len() == BULK) {
             self.release();
         }
         if self.data.is_empty() {
-            self.data = self.buffers.take(self.large);
+            self.data = self.buffers.take(large);
         } else if self.end == self.data.len() {
             if self.start > 0 {
                 self.data.copy_within(self.start..self.end, 0);
@@ -192,6 +201,39 @@ impl OutBuf {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Writes what waits and then `data`, as far as the stream takes it now; only the rest is copied, and waits.
+    pub(crate) fn write_through<S: AsyncWrite + Unpin>(
+        &mut self,
+        cx: &mut Context<'_>,
+        stream: &mut S,
+        mut data: &[u8],
+    ) -> io::Result<()> {
+        while !data.is_empty() {
+            let waiting = self.data.get(self.written..).unwrap_or_default();
+            let parts = [io::IoSlice::new(waiting), io::IoSlice::new(data)];
+            let written = match Pin::new(&mut *stream).poll_write_vectored(cx, &parts)? {
+                Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Poll::Ready(written) => written,
+                Poll::Pending => break,
+            };
+            data = data.get(written.saturating_sub(waiting.len())..).unwrap_or_default();
+            self.written += written.min(waiting.len());
+        }
+        self.append(data);
+        Ok(())
+    }
+
+    /// Appends, in the place of what has been written: a reader who never quite catches up makes this grow no further.
+    pub(crate) fn append(&mut self, data: &[u8]) {
+        self.forget_written();
+        self.tail().extend_from_slice(data);
+    }
+
+    /// Frees the place of what has been written.
+    pub(crate) fn forget_written(&mut self) {
+        self.data.drain(..std::mem::take(&mut self.written));
     }
 
     /// Whether nothing has been written yet.

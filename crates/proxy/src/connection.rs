@@ -8,6 +8,7 @@ mod resets;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -26,7 +27,6 @@ use crate::stream::{Prefixed, Stream};
 use crate::tables::ServedPort;
 use crate::timer::{Timer, within};
 use crate::tls;
-use crate::view::Version;
 use crate::worker::Worker;
 
 /// The first byte of a TLS record with a handshake (RFC 8446 §5.1); no method begins with it.
@@ -42,23 +42,28 @@ pub(crate) struct Connection {
     pub(crate) timer: Timer,
 }
 
+/// What serves a connection once it is known what it speaks. Boxed, so that an idle connection holds the state of its own
+/// protocol, and neither that of others nor that of its beginning.
+type Serving = Pin<Box<dyn Future<Output = ()>>>;
+
 /// Serves a connection to its end.
 pub(crate) async fn serve(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {
-    let timer = worker.timer();
-    timer.set(worker.shared.options.limits.head_timeout);
-    let connection = Connection {
-        client: Client::new(peer, worker.shared.options.trusts(peer.ip())),
-        address: port.address,
-        timer,
-        worker: Rc::clone(worker),
-    };
-    if let Err(reason) = connection.start(stream, port.proxy_protocol).await {
-        worker.metrics.refused(reason);
+    let started = Box::pin(Connection::new(worker, peer, port).start(stream, port.proxy_protocol)).await;
+    match started {
+        Ok(serving) => serving.await,
+        Err(reason) => worker.metrics.refused(reason),
     }
 }
 
 impl Connection {
-    async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<(), Reason> {
+    fn new(worker: &Rc<Worker>, peer: SocketAddr, port: &OpenPort) -> Connection {
+        let timer = worker.timer();
+        timer.set(worker.shared.options.limits.head_timeout);
+        let client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
+        Connection { client, address: port.address, timer, worker: Rc::clone(worker) }
+    }
+
+    async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
         if proxy_protocol {
             self.proxy_header(&mut stream, &mut input).await?;
@@ -66,23 +71,17 @@ impl Connection {
         let config = self.worker.config();
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
         if let Some(listener) = served.l4.everything() {
-            let listener = Arc::clone(listener);
-            drop(config);
-            Box::pin(l4::serve(self, Stream::Clear(stream), input, listener)).await;
-            return Ok(());
+            return Ok(Box::pin(l4::serve(self, Stream::Clear(stream), input, Arc::clone(listener))));
         }
         if self.speaks_tls(served, &mut stream, &mut input).await? {
             if served.l4.takes_tls()
                 && let Some(named) = self.named(served, &mut stream, &mut input).await?
             {
-                Box::pin(l4::serve_tls(self, config, stream, input, named)).await;
-                return Ok(());
+                return Ok(Box::pin(l4::serve_tls(self, config, stream, input, named)));
             }
-            return Box::pin(self.start_tls(config, stream, input)).await;
+            return Box::pin(self.start_tls(served, stream, input)).await;
         }
-        drop(config); // a connection holds a configuration only while it looks at it
-        http1::serve(self, Stream::Clear(stream), input, true).await;
-        Ok(())
+        Ok(Box::pin(http1::serve(self, Stream::Clear(stream), input, true)))
     }
 
     /// The listener below HTTP that takes the connection's server name; none if it is one for requests.
@@ -101,15 +100,13 @@ impl Connection {
 
     async fn start_tls(
         mut self,
-        config: Rc<Version>,
+        served: &ServedPort,
         stream: TcpStream,
         mut input: InBuf,
-    ) -> Result<(), Reason> {
-        let served = config.port(&self.address).ok_or(Reason::NoListener)?;
+    ) -> Result<Serving, Reason> {
         let stream = Prefixed::new(input.take(), stream);
         let established = within(&self.timer, Box::pin(tls::accept(served, stream))).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
-        drop(config);
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set(self.worker.shared.options.limits.head_timeout);
         self.client.scheme = Scheme::Https;
@@ -117,25 +114,24 @@ impl Connection {
         self.client.server_name = established.server_name;
         let stream = Stream::Tls(established.stream);
         let Some(admission) = established.admission.map(Rc::new) else {
-            self.serve_tls(stream, established.alpn, input).await;
-            return Ok(());
+            return Ok(self.serve_tls(stream, established.alpn, input));
         };
         self.client.admission = Some(Rc::clone(&admission));
         let (worker, address) = (Rc::clone(&self.worker), self.address);
-        let serving = Box::pin(self.serve_tls(stream, established.alpn, input));
-        tokio::select! {
-            biased; // the connection looks at once at what has been found out
-            () = admission.revoked(&worker, &address) => {}
-            () = serving => {}
-        }
-        Ok(())
+        let serving = self.serve_tls(stream, established.alpn, input);
+        Ok(Box::pin(async move {
+            tokio::select! {
+                biased; // the connection looks at once at what has been found out
+                () = admission.revoked(&worker, &address) => {}
+                () = serving => {}
+            }
+        }))
     }
 
-    async fn serve_tls(self, stream: Stream, alpn: Option<Alpn>, input: InBuf) {
+    fn serve_tls(self, stream: Stream, alpn: Option<Alpn>, input: InBuf) -> Serving {
         match alpn {
-            Some(Alpn::H2) => Box::pin(http2::serve(self, stream, Vec::new())).await,
-            Some(Alpn::Http11) => http1::serve(self, stream, input, false).await,
-            None => http1::serve(self, stream, input, true).await,
+            Some(Alpn::H2) => Box::pin(http2::serve(self, stream, Vec::new())),
+            Some(Alpn::Http11) | None => Box::pin(http1::serve(self, stream, input, alpn.is_none())),
         }
     }
 
@@ -192,16 +188,14 @@ impl Connection {
 mod tests {
     use super::*;
 
-    fn size<'a, F: Future>(
-        _: impl FnOnce(&'a Rc<Worker>, TcpStream, SocketAddr, &'a Arc<OpenPort>) -> F,
-    ) -> usize {
+    fn size<A, B, C, D, F: Future>(_: impl FnOnce(A, B, C, D) -> F) -> usize {
         size_of::<F>()
     }
 
     /// A connection costs its task's state as long as it is open; buffers come and go.
     #[test]
     fn a_connections_task_is_small() {
-        let size = size(serve);
-        assert!(size <= 5 * 1024, "{size} bytes");
+        let (task, http1) = (size(serve), size(http1::serve));
+        assert!(task <= 256 && http1 <= 4 * 1024, "{task} and {http1} bytes");
     }
 }

@@ -67,6 +67,11 @@ pub(crate) trait Downstream {
     /// Takes bytes of the answer's body, no more than there is room for.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError>;
 
+    /// Takes the same, and may write it at once instead of copying it.
+    fn pass(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+        self.data(data)
+    }
+
     /// Takes the same from memory that may be shared.
     fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.data(&data)

@@ -8,6 +8,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::tunnel::Side;
+
 /// Writing to what wraps a stream, and concerns itself with reading alone.
 macro_rules! writes_pass {
     ($wrapper:ident) => {
@@ -74,6 +76,12 @@ impl Stream {
     /// Whether the connection has broken. The kernel knows that before what came earlier has been read.
     pub(crate) fn is_broken(&self) -> bool {
         !matches!(self.socket().take_error(), Ok(None))
+    }
+}
+
+impl Side for Stream {
+    fn bare(&self) -> Option<&TcpStream> {
+        matches!(self, Stream::Clear(_)).then(|| self.socket())
     }
 }
 

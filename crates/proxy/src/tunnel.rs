@@ -1,5 +1,7 @@
 //! Tunnels: what two connections say to each other is passed on as it is, until both sides have ended.
 
+mod splice;
+
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -7,10 +9,20 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 
-use crate::buffers::{BULK, InBuf};
-use crate::telemetry::WorkerMetrics;
+pub(crate) use self::splice::Splicer;
+use crate::buffers::{BULK, InBuf, READ};
 use crate::timer::Timer;
+use crate::worker::Worker;
+
+/// One of a tunnel's two connections.
+pub(crate) trait Side: AsyncRead + AsyncWrite + Unpin {
+    /// Its socket, if bytes go over that as they are.
+    fn bare(&self) -> Option<&TcpStream> {
+        None
+    }
+}
 
 /// Bytes that went from the client and to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,8 +45,11 @@ pub(crate) enum End {
 }
 
 /// One direction of a tunnel.
-struct Pipe {
+struct Pipe<'w> {
+    splicer: &'w Splicer,
     buffer: InBuf,
+    /// The source gave much when it last gave something.
+    bulk: bool,
     /// The source has ended.
     ended: bool,
     shut: bool,
@@ -47,17 +62,30 @@ enum Broken {
     Sink,
 }
 
-impl Pipe {
-    fn new(buffer: InBuf) -> Pipe {
-        Pipe { buffer, ended: false, shut: false, moved: 0 }
+impl Pipe<'_> {
+    fn new(worker: &Worker, buffer: InBuf) -> Pipe<'_> {
+        Pipe { splicer: &worker.splicer, buffer, bulk: false, ended: false, shut: false, moved: 0 }
+    }
+
+    /// Whether something was taken from the source without being read.
+    fn splice(&mut self, cx: &mut Context<'_>, from: &impl Side, to: &impl Side) -> Result<bool, Broken> {
+        let (true, Some(from), Some(to)) = (self.bulk, from.bare(), to.bare()) else { return Ok(false) };
+        if from.poll_read_ready(cx).is_pending() {
+            return Ok(false); // also when other tasks are to have their turn
+        }
+        let taken = self.splicer.pass(from, to, &mut self.buffer)?;
+        self.moved += (taken - self.buffer.filled().len()) as u64;
+        self.bulk = !(1..READ).contains(&taken);
+        Ok(taken > 0)
     }
 
     /// Ready once the source has ended and the sink was told. Each side ends by itself: half of a tunnel may go on.
-    fn poll<R, W>(&mut self, cx: &mut Context<'_>, from: &mut R, to: &mut W) -> Poll<Result<(), Broken>>
-    where
-        R: AsyncRead + Unpin,
-        W: AsyncWrite + Unpin,
-    {
+    fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &mut impl Side,
+        to: &mut impl Side,
+    ) -> Poll<Result<(), Broken>> {
         let sink = |result: io::Result<usize>| result.map_err(|_| Broken::Sink);
         while !self.shut {
             while !self.buffer.is_empty() {
@@ -74,12 +102,18 @@ impl Pipe {
                 self.shut = true;
                 break;
             }
+            if self.splice(cx, from, to)? {
+                continue;
+            }
+            if self.bulk {
+                self.buffer.expect_bulk();
+            }
             match self.buffer.poll_fill(cx, from, BULK) {
                 Poll::Ready(Ok(0)) => self.ended = true,
                 // Over TLS, the connection's end without a word of it: many clients end so.
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => self.ended = true,
                 Poll::Ready(Err(_)) => return Poll::Ready(Err(Broken::Source)),
-                Poll::Ready(Ok(_)) => self.buffer.adapt(),
+                Poll::Ready(Ok(read)) => self.bulk = read >= READ,
                 Poll::Pending => {
                     ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| Broken::Sink)?;
                     return Poll::Pending;
@@ -91,19 +125,16 @@ impl Pipe {
 }
 
 /// Serves an upgraded exchange to its end, and counts it; gives the bytes that came from the client and went to it.
-pub(crate) async fn upgraded<C, E>(
-    metrics: &WorkerMetrics,
-    client: &mut C,
+pub(crate) async fn upgraded(
+    worker: &Worker,
+    client: &mut impl Side,
     from_client: InBuf,
-    endpoint: &mut E,
+    endpoint: &mut impl Side,
     from_endpoint: InBuf,
-) -> (u64, u64)
-where
-    C: AsyncRead + AsyncWrite + Unpin,
-    E: AsyncRead + AsyncWrite + Unpin,
-{
+) -> (u64, u64) {
+    let metrics = &worker.metrics;
     metrics.tunnels.add(1);
-    let (moved, _) = run(client, from_client, endpoint, from_endpoint, None).await;
+    let (moved, _) = run(worker, client, from_client, endpoint, from_endpoint, None).await;
     metrics.bytes_received.add(moved.received);
     metrics.bytes_sent.add(moved.sent);
     (moved.received, moved.sent)
@@ -111,18 +142,15 @@ where
 
 /// Passes bytes both ways to the end. With `idle`, silence of both sides for that long ends it; without, a tunnel is
 /// silent for as long as its users like.
-pub(crate) async fn run<C, E>(
-    client: &mut C,
+pub(crate) async fn run(
+    worker: &Worker,
+    client: &mut impl Side,
     from_client: InBuf,
-    endpoint: &mut E,
+    endpoint: &mut impl Side,
     from_endpoint: InBuf,
     idle: Option<(&Timer, Duration)>,
-) -> (Moved, End)
-where
-    C: AsyncRead + AsyncWrite + Unpin,
-    E: AsyncRead + AsyncWrite + Unpin,
-{
-    let (mut up, mut down) = (Pipe::new(from_client), Pipe::new(from_endpoint));
+) -> (Moved, End) {
+    let (mut up, mut down) = (Pipe::new(worker, from_client), Pipe::new(worker, from_endpoint));
     let mut seen = None;
     let end = poll_fn(|cx| {
         let upward = up.poll(cx, client, endpoint);

@@ -23,6 +23,7 @@ use crate::scratch::Scratches;
 use crate::shared::{Phase, Shared};
 use crate::telemetry::{Outbox, WorkerMetrics, export};
 use crate::timer::{Timer, Wheel};
+use crate::tunnel::Splicer;
 use crate::upstream::{Cluster, Forbidden, Pools};
 use crate::view::{Version, View};
 
@@ -36,6 +37,7 @@ pub(crate) struct Worker {
     pub(crate) metrics: Arc<WorkerMetrics>,
     pub(crate) buffers: Rc<Buffers>,
     pub(crate) scratches: Scratches,
+    pub(crate) splicer: Splicer,
     pub(crate) pools: Pools,
     /// For copies of bodies.
     pub(crate) copies: Rc<Budget>,
@@ -221,6 +223,7 @@ impl Worker {
             mirrored: Places::new(shared.options.limits.mirror_requests),
             copies,
             pools: Pools::new(&shared.options.limits, forbidden, &shared.options.clock),
+            splicer: Splicer::default(),
             outbox: Outbox::default(),
             refreshed: Notify::new(),
             view: View::default(),

@@ -84,7 +84,7 @@ impl Work {
             failures: BTreeMap::new(),
             news: BTreeMap::new(),
             flights: Flights::new(),
-watches: JoinSet::new(),
+            watches: JoinSet::new(),
             follows_nodes: false,
         }
     }

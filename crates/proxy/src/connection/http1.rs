@@ -33,7 +33,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         let mut scratch = match head::next(&connection, &mut http1, first, or_http2 && first).await {
             Next::Request(scratch) => scratch,
             Next::Http2(prefix) => {
-                return Box::pin(http2::serve(connection, http1.into_stream(), prefix)).await;
+                return http2::serve(connection, http1.into_stream(), prefix).await;
             }
             Next::Refused(refused) => {
                 refuse(&connection, &mut http1, refused).await;
@@ -53,6 +53,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         log(&connection, &record);
         match ended {
             _ if http1.persists() => {}
+            Ok(_) if http1.ended() && http1.has_heard_all() => return,
             _ if http1.ended() => return linger::close(http1.into_stream(), &connection).await,
             _ => return http1.cut(),
         }
@@ -109,8 +110,8 @@ async fn switch(
 ) {
     connection.timer.clear();
     let (mut stream, input) = http1.into_parts();
-    let metrics = &connection.worker.metrics;
-    (record.received, record.sent) = tunnel::upgraded(metrics, &mut stream, input, &mut endpoint, more).await;
+    let worker = &connection.worker;
+    (record.received, record.sent) = tunnel::upgraded(worker, &mut stream, input, &mut endpoint, more).await;
     log(connection, &record);
 }
 

@@ -1,5 +1,6 @@
 //! HTTP/2 from clients, by the `h2` crate: a task for the connection, and one for each stream.
 
+mod batch;
 mod downstream;
 mod guard;
 mod request;
@@ -17,6 +18,7 @@ use http::Request;
 use portcullis_http1::Version;
 use portcullis_model::BindAddress;
 
+use self::batch::Batched;
 use self::downstream::Http2;
 use self::guard::{Guard, Seen};
 use super::http1::LONG;
@@ -48,7 +50,7 @@ struct Shared {
 
 /// Where a connection stands.
 struct Running {
-    h2: h2::server::Connection<Guard<Prefixed<Stream>>, Bytes>,
+    h2: h2::server::Connection<Guard<Prefixed<Batched>>, Bytes>,
     seen: Rc<Seen>,
     shared: Rc<Shared>,
     timer: Timer,
@@ -75,24 +77,31 @@ enum Waiting {
 }
 
 /// Serves a connection to its end. `prefix` is what was read of it.
-pub(super) async fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) {
+pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> impl Future<Output = ()> {
+    let stream = Batched::new(stream, &connection.worker.buffers);
+    // Apart, so that an idle connection does not hold what only its beginning needs.
+    let opening = Box::pin(open(connection, Prefixed::new(prefix, stream.clone())));
+    async move {
+        let Some(mut running) = opening.await else { return };
+        poll_fn(|cx| stream.turn(cx, |cx| running.poll(cx))).await;
+    }
+}
+
+/// Exchanges the prefaces; counts why, if nothing comes of that.
+async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<Running>> {
     let Connection { worker, client, address, timer } = connection;
     let limits = &worker.shared.options.limits;
-    let guard = Guard::new(Prefixed::new(prefix, stream), PREFACE.len(), limits.h2_control_frames);
+    let guard = Guard::new(stream, PREFACE.len(), limits.h2_control_frames);
     let seen = guard.seen();
     let handshake = builder(limits).handshake(guard);
-    let mut h2 = match within(&timer, handshake).await {
-        Some(Ok(h2)) => h2,
-        Some(Err(_)) => return worker.metrics.refused(Reason::Http2Protocol),
-        None => return worker.metrics.refused(Reason::ClientTimeout),
-    };
+    let opened = within(&timer, handshake).await.ok_or(Reason::ClientTimeout);
+    let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
+    let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
     let pulse = Pulse::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.another());
     let resets = RefCell::new(Resets::new(worker.shared.options.limits.h2_resets));
     let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
-    let mut running =
-        Running { h2, seen, shared, timer, pulse, leaving: false, ending: false, waits_as: None };
-    poll_fn(|cx| running.poll(cx)).await;
+    Some(Box::new(Running { h2, seen, shared, timer, pulse, leaving: false, ending: false, waits_as: None }))
 }
 
 fn builder(limits: &Limits) -> Builder {
@@ -271,7 +280,6 @@ async fn switch(
     record: &mut Record,
 ) {
     let Some(mut stream) = http2.into_tunnel() else { return };
-    let moved =
-        tunnel::upgraded(&worker.metrics, &mut stream, InBuf::new(&worker.buffers), &mut endpoint, said);
+    let moved = tunnel::upgraded(worker, &mut stream, InBuf::new(&worker.buffers), &mut endpoint, said);
     (record.received, record.sent) = moved.await;
 }

@@ -18,7 +18,7 @@ pub(super) use self::frames::Frames;
 use self::kept::Kept;
 use super::mirror::Tap;
 use crate::budget::Budget;
-use crate::buffers::{Buffers, OutBuf};
+use crate::buffers::{Buffers, OutBuf, READ};
 use crate::error::{ProxyError, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -190,9 +190,24 @@ impl Outgoing {
         self.framing == Framing::Length(0) && !self.ended
     }
 
-    /// Takes bytes of the body; what was there before must have been taken by the endpoint.
+    /// Whether the head waits unwritten, and the body is small enough to share a packet with it.
+    pub(super) fn awaits_small_body(&self) -> bool {
+        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ as u64);
+        is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.untouched()
+    }
+
+    /// Whether the body has shown itself to be large, and nobody holds on to its parts.
+    pub(crate) fn takes_bulk(&self) -> bool {
+        self.body >= READ as u64 && !self.is_shared()
+    }
+
+    fn is_shared(&self) -> bool {
+        self.wire == Wire::Http2 || self.kept.keeps() || !self.taps.is_empty()
+    }
+
+    /// Takes bytes of the body; what was there of it before must have been taken by the endpoint.
     pub(crate) fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        if self.wire == Wire::Http2 || self.kept.keeps() || !self.taps.is_empty() {
+        if self.is_shared() {
             return self.shared(Bytes::copy_from_slice(data));
         }
         self.count(data.len())?;
@@ -267,9 +282,16 @@ impl Outgoing {
         self.whole && self.out.is_unwritten()
     }
 
-    /// The answer has begun: the request will not be sent again.
-    pub(super) fn answered(&mut self) {
+    /// The request will not be sent again.
+    pub(super) fn commit(&mut self) {
         self.kept.forget();
+    }
+
+    /// The same if it has a body and an endpoint that speaks HTTP/1 has got something of it: only a policy repeats such a one.
+    pub(super) fn commit_if_written(&mut self) {
+        if self.wire == Wire::Http1 && self.kept.keeps() && !self.untouched() {
+            self.commit();
+        }
     }
 
     /// Writes what waits, as far as it may go, to an endpoint that speaks HTTP/1; ready when that is on its way.

@@ -138,8 +138,14 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Sends what has come of the request.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<Waiting, ProxyError> {
+        if self.scratch.outgoing.awaits_small_body() {
+            // Kept until it is written: the connection may turn out to be closed.
+            self.scratch.outgoing.keep();
+            let _ = self.poll_request_body(cx)?; // the head does not wait for what has not come
+        }
         while !self.request_sent && !self.send_failed {
             match self.endpoint.poll_send(cx, self.scratch)? {
+                Poll::Ready(true) if self.policy.is_none() => self.scratch.outgoing.commit_if_written(),
                 Poll::Ready(true) => {}
                 Poll::Ready(false) => {
                     self.send_failed = true;
@@ -151,14 +157,17 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 self.request_sent = true;
                 break;
             }
-            let moved = self.down.poll_body(cx, &mut self.scratch.outgoing);
-            self.record.received = self.scratch.outgoing.body_bytes();
-            match moved {
-                Poll::Ready(moved) => moved?,
-                Poll::Pending => return Ok(Waiting::Client),
+            if self.poll_request_body(cx)?.is_pending() {
+                return Ok(Waiting::Client);
             }
         }
         self.poll_client(cx, Waiting::Answer)
+    }
+
+    fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        let moved = self.down.poll_body(cx, &mut self.scratch.outgoing);
+        self.record.received = self.scratch.outgoing.body_bytes();
+        moved
     }
 
     /// While the endpoint is what the request waits for, a client that goes takes its request with it.
@@ -227,7 +236,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             self.state = State::Again;
             return Ok(());
         }
-        self.scratch.outgoing.answered();
+        self.scratch.outgoing.commit();
         self.scratch.response.strip_hop_by_hop();
         self.scratch.settle_answer();
         rule.filters.on_response(&mut self.scratch.response);

@@ -34,6 +34,8 @@ fn broken() -> io::Error {
     io::ErrorKind::ConnectionReset.into()
 }
 
+impl crate::tunnel::Side for Tunneled {}
+
 impl AsyncRead for Tunneled {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();

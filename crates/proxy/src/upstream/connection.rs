@@ -6,10 +6,12 @@ use std::task::{Context, Poll};
 
 use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 
 use super::http2::UpstreamTunnel;
 use super::socket::Socket;
 use super::tls::{self, TlsStream};
+use crate::tunnel::Side;
 
 /// A connection in use.
 pub(crate) struct Upstream {
@@ -69,6 +71,15 @@ impl UpstreamStream {
     /// Whether what is written goes out in records, so that what a failed write has sent cannot be known.
     pub(crate) fn is_tls(&self) -> bool {
         matches!(self, UpstreamStream::Tls(_))
+    }
+}
+
+impl Side for UpstreamStream {
+    fn bare(&self) -> Option<&TcpStream> {
+        match self {
+            UpstreamStream::Clear(Socket::Tcp(stream)) => Some(stream),
+            _ => None,
+        }
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod auth;
 mod auth_grpc;
+mod bulk;
 mod client_certificates;
 mod configuration;
 mod cors;

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use portcullis_model::{EndpointAddress, ListenerProtocol};
 
+use crate::bulk;
 use crate::support::backend::nobody;
 use crate::support::model::{l4_route, tcp_route};
-use crate::support::{Backend, Gateway, PATIENCE, Running, eventually};
+use crate::support::{Backend, Client, Gateway, PATIENCE, Running, eventually};
 
 /// A gateway whose TCP listener leads to these backends.
 fn gateway(backends: &[(&str, u32)]) -> Gateway {
@@ -167,6 +168,14 @@ fn much_goes_both_ways_at_once() {
     stream.read_to_end(&mut answer).unwrap();
     writing.join().unwrap();
     assert_eq!((answer.len(), &answer[MUCH..]), (MUCH + 3, &b"all"[..]));
+}
+
+/// The tunnels of a worker move their bytes through one pipe.
+#[test]
+fn slow_clients_get_their_own_bytes_and_all_of_them() {
+    let backend = bulk::source();
+    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
+    bulk::all_arrives(|| Client::over(bulk::narrow(running.address())));
 }
 
 /// A broken connection must not look like one that has ended.

@@ -55,5 +55,6 @@ fn value_of(name: &str) -> String {
 
 fn mutation(actions: impl Iterator<Item = Action>) -> Option<Step> {
     let request_mutations: Vec<Mutation> = actions.map(|action| Mutation { action: Some(action) }).collect();
-    (!request_mutations.is_empty()).then(|| Step::mutating(Mutations { request_mutations, ..Mutations::default() }))
+    (!request_mutations.is_empty())
+        .then(|| Step::mutating(Mutations { request_mutations, ..Mutations::default() }))
 }

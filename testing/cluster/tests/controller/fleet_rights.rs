@@ -80,7 +80,8 @@ impl Stage {
                 [proxy("envoyDeployment", "first", &scaled(label), label), gateway(ENVOY_CLASS, "web")];
             self.cluster.apply(&changed.join("---\n")).unwrap();
             labelled(deployments(), name, label).await;
-            labelled(Api::<HorizontalPodAutoscaler>::namespaced(self.client.clone(), SITE), name, label).await;
+            labelled(Api::<HorizontalPodAutoscaler>::namespaced(self.client.clone(), SITE), name, label)
+                .await;
             labelled(Api::<PodDisruptionBudget>::namespaced(self.client.clone(), SITE), name, label).await;
         }
         // Another account, another workload, and neither an autoscaler nor a budget.

@@ -11,7 +11,7 @@ use portcullis_http1::{
 };
 
 use super::gone;
-use crate::buffers::{InBuf, OutBuf, READ};
+use crate::buffers::{BULK, InBuf, OutBuf, READ};
 use crate::connection::Connection;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -37,6 +37,8 @@ pub(super) struct Http1 {
     half_closed: bool,
     /// The connection ends with this exchange.
     closes: bool,
+    /// The client itself has said so.
+    last: bool,
     /// How the answer is framed, once it has begun.
     answer: Option<Framing>,
     ended: bool,
@@ -58,6 +60,7 @@ impl Http1 {
             method: Method::Get,
             half_closed: false,
             closes: false,
+            last: false,
             answer: None,
             ended: false,
             moved: 0,
@@ -68,7 +71,8 @@ impl Http1 {
     pub(super) fn start(&mut self, head: &RequestHead) {
         self.decoder.start(head.framing());
         (self.version, self.method) = (head.version(), head.method());
-        self.closes = !head.keep_alive();
+        self.last = !head.keep_alive();
+        self.closes = self.last;
         (self.answer, self.ended) = (None, false);
     }
 
@@ -85,6 +89,15 @@ impl Http1 {
     /// Whether an answer was sent whole.
     pub(super) fn ended(&self) -> bool {
         self.ended
+    }
+
+    /// Whether nothing more is to be expected of the client, so that closing resets nothing: it has called this request its
+    /// last (RFC 9112 §9.6), and sent that and no more. Over TLS its `close_notify` is still to come.
+    pub(super) fn has_heard_all(&self) -> bool {
+        self.last
+            && self.decoder.is_ended()
+            && self.input.is_empty()
+            && matches!(self.stream, Stream::Clear(_))
     }
 
     pub(super) fn into_stream(self) -> Stream {
@@ -143,6 +156,7 @@ impl Downstream for Http1 {
                 Piece::Data(data) => {
                     into.data(data)?;
                     self.input.consume(used);
+                    self.input.release();
                     if self.decoder.is_ended() {
                         into.end(self.decoder.trailers()); // its end leaves with its last bytes
                     }
@@ -154,6 +168,9 @@ impl Downstream for Http1 {
                     return Poll::Ready(Ok(()));
                 }
                 Piece::More => self.input.consume(used),
+            }
+            if into.takes_bulk() {
+                self.input.expect_bulk();
             }
             match self.poll_fill(cx, READ) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
@@ -205,10 +222,21 @@ impl Downstream for Http1 {
         if self.out.pending() >= HIGH_WATER {
             std::task::ready!(self.poll_flush(cx))?;
         }
-        Poll::Ready(Ok(READ))
+        Poll::Ready(Ok(BULK))
+    }
+
+    fn pass(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+        if data.len() <= READ || !matches!(self.answer, Some(Framing::Length(_) | Framing::UntilClose)) {
+            return self.data(data);
+        }
+        let before = self.out.pending() + data.len();
+        self.out.write_through(cx, &mut self.stream, data).map_err(|_| gone(Stage::RelayAnswer))?;
+        self.moved += (before - self.out.pending()) as u64;
+        Ok(())
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
+        self.out.forget_written(); // or it would grow with a client that never quite catches up
         match self.answer {
             Some(Framing::Chunked) => write_chunk(self.out.tail(), data),
             Some(Framing::Length(_) | Framing::UntilClose) => self.out.tail().extend_from_slice(data),
@@ -228,12 +256,10 @@ impl Downstream for Http1 {
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         let before = self.out.pending();
-        if before == 0 {
-            return Poll::Ready(Ok(()));
-        }
         let written = self.out.poll_write(cx, &mut self.stream);
         self.moved += (before - self.out.pending()) as u64;
         std::task::ready!(written).map_err(|_| gone(Stage::RelayAnswer))?;
+        // Also when nothing waited here: TLS may hold the last records for which the socket had no room.
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
         std::task::ready!(flushed).map_err(|_| gone(Stage::RelayAnswer))?;
         self.out.release();

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use portcullis_http1::{Exchange, Framing, Piece};
 
 use super::{Endpoint, Passed, Wire};
+use crate::buffers::{BULK, READ};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::Downstream;
 use crate::limits::Limits;
@@ -90,7 +91,7 @@ impl Endpoint for Http1 {
         let (used, piece) = scratch.decoder.decode(input).map_err(|_| malformed(Stage::RelayAnswer))?;
         let passed = match piece {
             Piece::Data(data) => {
-                down.data(data)?;
+                down.pass(cx, data)?;
                 Passed::Data(data.len())
             }
             Piece::End => {
@@ -101,6 +102,10 @@ impl Endpoint for Http1 {
         };
         let more = matches!(piece, Piece::More);
         scratch.input.consume(used);
+        scratch.input.release();
+        if more && room >= BULK && self.received >= READ as u64 {
+            scratch.input.expect_bulk();
+        }
         if more && !ready!(self.poll_fill(cx, scratch)) {
             if self.cut || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayAnswer, Replay::Never)));

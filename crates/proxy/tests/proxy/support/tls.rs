@@ -203,12 +203,14 @@ pub(crate) fn https(certificates: Vec<Arc<Certificate>>, options: TlsOptions) ->
 
 /// A connection whose handshake is complete.
 pub(crate) fn connect(address: SocketAddr, name: &str, config: ClientConfig) -> io::Result<TlsClient> {
-    let stream = TcpStream::connect(address)?;
+    secure(TcpStream::connect(address)?, name, config)
+}
+
+pub(crate) fn secure(mut stream: TcpStream, name: &str, config: ClientConfig) -> io::Result<TlsClient> {
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_nodelay(true)?;
     let name = ServerName::try_from(name.to_owned()).unwrap();
     let mut connection = ClientConnection::new(Arc::new(config), name).unwrap();
-    let mut stream = stream;
     while connection.is_handshaking() {
         connection.complete_io(&mut stream)?;
     }

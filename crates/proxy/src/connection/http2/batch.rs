@@ -1,0 +1,83 @@
+//! One write for all the frames of a turn.
+//!
+//! `h2` flushes after every DATA frame but the smallest: a system call, a TLS record and a packet for each answer, though
+//! a turn of a busy connection has dozens.
+
+use std::cell::RefCell;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::buffers::{Buffers, OutBuf, READ};
+use crate::stream::Stream;
+
+/// What is gathered at most before it is written, in bytes; one frame may come on top.
+const GATHERED: usize = 2 * READ;
+
+/// A client's connection, shared by `h2` and by the task that says when a turn begins and ends.
+#[derive(Clone)]
+pub(super) struct Batched(Rc<RefCell<Batch>>);
+
+struct Batch {
+    stream: Stream,
+    out: OutBuf,
+    in_turn: bool,
+}
+
+impl Batched {
+    pub(super) fn new(stream: Stream, buffers: &Rc<Buffers>) -> Batched {
+        Batched(Rc::new(RefCell::new(Batch { stream, out: OutBuf::new(buffers), in_turn: false })))
+    }
+
+    /// Takes a turn, and sends what was written in it. Ready when the turn is, or the connection has broken.
+    pub(super) fn turn(
+        &self,
+        cx: &mut Context<'_>,
+        turn: impl FnOnce(&mut Context<'_>) -> Poll<()>,
+    ) -> Poll<()> {
+        self.0.borrow_mut().in_turn = true;
+        let polled = turn(cx);
+        let mut batch = self.0.borrow_mut();
+        batch.in_turn = false;
+        if matches!(batch.poll_send(cx), Poll::Ready(Err(_))) { Poll::Ready(()) } else { polled }
+    }
+}
+
+impl Batch {
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.out.poll_write(cx, &mut self.stream))?;
+        self.out.release();
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+}
+
+impl AsyncRead for Batched {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0.borrow_mut().stream).poll_read(cx, buf)
+    }
+}
+
+impl AsyncWrite for Batched {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let mut batch = self.0.borrow_mut();
+        if batch.out.pending() >= GATHERED {
+            ready!(batch.poll_send(cx))?;
+        }
+        batch.out.append(buf);
+        Poll::Ready(Ok(buf.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut batch = self.0.borrow_mut();
+        if batch.in_turn { Poll::Ready(Ok(())) } else { batch.poll_send(cx) }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut batch = self.0.borrow_mut();
+        ready!(batch.poll_send(cx))?;
+        Pin::new(&mut batch.stream).poll_shutdown(cx)
+    }
+}
