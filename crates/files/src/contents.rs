@@ -1,7 +1,7 @@
 //! From the bytes of a file to the objects in it.
 
 use crate::limits::MAX_FILE_BYTES;
-use crate::positions::{Source, at};
+use crate::positions::{Layouts, Source, at};
 use crate::rules::{NOT_AN_OBJECT, NOT_UTF8, NOT_YAML, TOO_LARGE};
 use crate::yaml::{self, Content, Node, Place, Scalar};
 use portcullis_api::admission::{self, admit};
@@ -19,6 +19,7 @@ pub(crate) struct Contents {
     pub(crate) diagnostics: Vec<Diagnostic>,
     /// Some document could not be told apart: any object missing here may be the one it was.
     pub(crate) anonymous: bool,
+    layouts: Layouts,
 }
 
 /// One object in a file.
@@ -35,12 +36,10 @@ pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, Vec<Di
     let text = text(file, bytes).map_err(|diagnostic| vec![*diagnostic])?;
     let mut contents = Contents::default();
     let mut faults = Vec::new();
-    for document in yaml::parse(text) {
-        match document {
-            Ok(node) => contents.document(file, &node),
-            Err(found) => faults.extend(found),
-        }
-    }
+    yaml::parse(text, |document| match document {
+        Ok(node) => contents.document(file, &node),
+        Err(found) => faults.extend(found),
+    });
     if faults.is_empty() {
         return Ok(contents);
     }
@@ -100,7 +99,7 @@ impl Contents {
             self.anonymous = true;
             return;
         }
-        let source = Source::new(file, node);
+        let source = self.layouts.source(file, node);
         let admitted = admit(node.to_json());
         self.anonymous |= admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error);
         self.diagnostics.extend(admitted.diagnostics.into_iter().map(|diagnostic| {

@@ -10,7 +10,8 @@ use crate::sources::Sources;
 use portcullis_api::{Diagnostic, FieldPath, Object, ObjectKey};
 use portcullis_store::Change;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::Arc;
 
 mod namespaces;
 
@@ -19,24 +20,30 @@ pub(crate) type Identity = (u64, u64);
 
 #[derive(Default)]
 pub(crate) struct Corpus {
-    files: BTreeMap<PathBuf, File>,
-    /// The files that mention an object.
-    mentioned_in: HashMap<ObjectKey, BTreeSet<PathBuf>>,
+    files: BTreeMap<Arc<Path>, File>,
+    /// The files that mention an object, in order.
+    mentioned_in: HashMap<ObjectKey, Vec<Arc<Path>>>,
+    /// What is wrong with files, as of the last attempt; the others are absent.
+    diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
     served: HashMap<ObjectKey, Object>,
     sources: Sources,
     duplicates: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     namespaces: namespaces::Namespaces,
     /// Objects whose mentions have changed since the last [`Corpus::settle`].
-    touched: HashSet<ObjectKey>,
+    touched: BTreeSet<ObjectKey>,
 }
 
 #[derive(Default)]
 struct File {
     identity: Option<Identity>,
-    /// As of the last version that could be read.
-    mentions: BTreeMap<ObjectKey, Vec<Mention>>,
-    /// As of the last attempt.
-    diagnostics: Vec<Diagnostic>,
+    /// As of the last version that could be read: by key, and then as they are written.
+    mentions: Vec<Mention>,
+}
+
+/// Those of one object, among mentions in the order of their keys.
+fn of_object<'m>(mentions: &'m [Mention], key: &ObjectKey) -> impl Iterator<Item = &'m Mention> {
+    let first = mentions.partition_point(|mention| mention.key < *key);
+    mentions.iter().skip(first).take_while(move |mention| mention.key == *key)
 }
 
 impl Corpus {
@@ -51,46 +58,52 @@ impl Corpus {
         identity: Option<Identity>,
         contents: Result<Contents, Vec<Diagnostic>>,
     ) {
-        let file = self.files.entry(path.to_owned()).or_default();
+        let path = Arc::<Path>::from(path);
+        let file = self.files.entry(Arc::clone(&path)).or_default();
         file.identity = identity;
-        let contents = match contents {
+        let Contents { mut mentions, diagnostics, anonymous, .. } = match contents {
             Ok(contents) => contents,
-            Err(diagnostics) => {
-                file.diagnostics = diagnostics;
-                return;
-            }
+            Err(diagnostics) => return self.note(path, diagnostics),
         };
-        file.diagnostics = contents.diagnostics;
-        let mut mentions: BTreeMap<ObjectKey, Vec<Mention>> = BTreeMap::new();
-        for mention in contents.mentions {
-            mentions.entry(mention.key.clone()).or_default().push(mention);
+        if anonymous {
+            let named: HashSet<ObjectKey> = mentions.iter().map(|mention| mention.key.clone()).collect();
+            mentions.extend(file.mentions.iter().filter(|kept| !named.contains(&kept.key)).cloned());
         }
-        if contents.anonymous {
-            for (key, kept) in &file.mentions {
-                mentions.entry(key.clone()).or_insert_with(|| kept.clone());
-            }
-        }
-        let old = std::mem::replace(&mut file.mentions, mentions);
-        let new: Vec<ObjectKey> = file.mentions.keys().cloned().collect();
-        for key in old.into_keys() {
-            self.forget_mention(&key, path);
+        mentions.sort_by(|one, other| one.key.cmp(&other.key));
+        mentions.shrink_to_fit();
+        let new: Vec<ObjectKey> = mentions.iter().map(|mention| mention.key.clone()).collect();
+        for old in std::mem::replace(&mut file.mentions, mentions) {
+            self.forget_mention(&old.key, &path);
         }
         for key in new {
-            self.mentioned_in.entry(key.clone()).or_default().insert(path.to_owned());
+            let paths = self.mentioned_in.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
+            if let Err(place) = paths.binary_search(&path) {
+                paths.insert(place, Arc::clone(&path));
+            }
             self.touched.insert(key);
+        }
+        self.note(path, diagnostics);
+    }
+
+    fn note(&mut self, path: Arc<Path>, diagnostics: Vec<Diagnostic>) {
+        if diagnostics.is_empty() {
+            self.diagnostics.remove(&path);
+        } else {
+            self.diagnostics.insert(path, diagnostics);
         }
     }
 
     /// A file is gone.
     pub(crate) fn remove(&mut self, path: &Path) {
-        for key in self.files.remove(path).unwrap_or_default().mentions.into_keys() {
-            self.forget_mention(&key, path);
+        self.diagnostics.remove(path);
+        for mention in self.files.remove(path).unwrap_or_default().mentions {
+            self.forget_mention(&mention.key, path);
         }
     }
 
     fn forget_mention(&mut self, key: &ObjectKey, path: &Path) {
         if let Some(paths) = self.mentioned_in.get_mut(key) {
-            paths.remove(path);
+            paths.retain(|other| **other != *path);
             if paths.is_empty() {
                 self.mentioned_in.remove(key);
             }
@@ -100,9 +113,8 @@ impl Corpus {
 
     /// What has changed since the last call.
     pub(crate) fn settle(&mut self) -> Vec<Change> {
-        let touched: BTreeSet<ObjectKey> = self.touched.drain().collect();
         let mut changes = Vec::new();
-        for key in touched {
+        for key in std::mem::take(&mut self.touched) {
             self.settle_object(&key, &mut changes);
         }
         let served = &self.served;
@@ -150,9 +162,7 @@ impl Corpus {
     fn mentions(&self, key: &ObjectKey) -> impl Iterator<Item = (&File, &Mention)> {
         let paths = self.mentioned_in.get(key).into_iter().flatten();
         let files = paths.filter_map(|path| self.files.get(path));
-        files.flat_map(move |file| {
-            file.mentions.get(key).into_iter().flatten().map(move |mention| (file, mention))
-        })
+        files.flat_map(move |file| of_object(&file.mentions, key).map(move |mention| (file, mention)))
     }
 
     /// What to say about all mentions but the first. One file under two names is no duplicate.
@@ -173,7 +183,7 @@ impl Corpus {
 
     /// All that is wrong now, in the order of files and places.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let of_files = self.files.values().flat_map(|file| &file.diagnostics);
+        let of_files = self.diagnostics.values().flatten();
         let mut all: Vec<Diagnostic> = of_files.chain(self.duplicates.values().flatten()).cloned().collect();
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all

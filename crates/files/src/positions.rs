@@ -3,6 +3,7 @@
 use crate::yaml::{Content, Node, Place};
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Position};
+use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -10,20 +11,35 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     file: Arc<PathBuf>,
+    /// The line from which those of `places` count.
+    line: u32,
     places: Arc<Places>,
 }
 
-impl Source {
-    pub(crate) fn new(file: &Arc<PathBuf>, object: &Node) -> Self {
-        Self { file: Arc::clone(file), places: Arc::new(Places::of(object)) }
-    }
+/// How the objects of a file are laid out. Those of a large file come from a few templates, and share their places.
+#[derive(Debug, Default)]
+pub(crate) struct Layouts(HashSet<Arc<Places>>);
 
+impl Layouts {
+    pub(crate) fn source(&mut self, file: &Arc<PathBuf>, object: &Node) -> Source {
+        let (line, places) = Places::of(object);
+        let places = self.0.get(&places).cloned().unwrap_or_else(|| {
+            let places = Arc::new(places);
+            self.0.insert(Arc::clone(&places));
+            places
+        });
+        Source { file: Arc::clone(file), line, places }
+    }
+}
+
+impl Source {
     /// The place of a field; that of the nearest field above it where it is not written.
     ///
     /// Of a list or mapping that is the place of its key, since its first entry may be lines away. A Secret's `data` may
     /// be written as `stringData`, which an API server merges into it.
     pub(crate) fn locate(&self, path: &FieldPath) -> Position {
-        at(&self.file, self.places.locate(path))
+        let place = self.places.locate(path);
+        at(&self.file, Place { line: self.line + place.line, ..place })
     }
 }
 
@@ -33,13 +49,13 @@ pub(crate) fn at(file: &Arc<PathBuf>, place: Place) -> Position {
 }
 
 /// The nodes of an object in preorder, flat, since there are dozens for each of ten thousand objects.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 struct Places {
     fields: Box<[Field]>,
     names: Box<str>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, Hash)]
 struct Field {
     place: Place,
     /// The key's text in `names`; empty for entries of lists.
@@ -49,10 +65,13 @@ struct Field {
 }
 
 impl Places {
-    fn of(object: &Node) -> Self {
+    /// With the first of its lines, from which they count.
+    fn of(object: &Node) -> (u32, Self) {
         let mut flat = Flat::default();
         flat.push(object, object.place, "");
-        Self { fields: flat.fields.into(), names: flat.names.into() }
+        let first = flat.fields.iter().map(|field| field.place.line).min().unwrap_or(0);
+        flat.fields.iter_mut().for_each(|field| field.place.line -= first);
+        (first, Self { fields: flat.fields.into(), names: flat.names.into() })
     }
 
     fn locate(&self, path: &FieldPath) -> Place {

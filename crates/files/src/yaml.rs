@@ -69,11 +69,11 @@ pub(crate) struct Entry {
     pub(crate) value: Node,
 }
 
-/// The documents of a text, in order.
-pub(crate) fn parse(text: &str) -> Vec<Document> {
+/// Hands over the documents of a text, in order. One at a time: as nodes they are twenty times their text.
+pub(crate) fn parse(text: &str, mut take: impl FnMut(Document)) {
     match json_values::split(text) {
-        Some(values) => values.into_iter().flat_map(json_values::Value::documents).collect(),
-        None => compose::parse(text),
+        Some(values) => values.into_iter().for_each(|value| value.parse(&mut take)),
+        None => compose::parse(text, &mut take),
     }
 }
 

@@ -8,12 +8,11 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-/// The documents of a stream, in order.
+/// Hands over the documents of a stream, in order.
 ///
 /// What is wrong in one spoils that one: after an error of syntax the next `---` begins anew.
-pub(super) fn parse(text: &str) -> Vec<Document> {
+pub(super) fn parse(text: &str, take: &mut dyn FnMut(Document)) {
     let mut parser = Parser::new_from_str_with_options(text, options());
-    let mut documents = Vec::new();
     while let Some(event) = parser.next_event() {
         let document = match event {
             Ok((Event::DocumentStart(..), _)) => Composer::default().document(&mut parser),
@@ -22,21 +21,20 @@ pub(super) fn parse(text: &str) -> Vec<Document> {
         };
         match document {
             Ok(Ok(node)) if node.is_null() => {}
-            Ok(document) => documents.push(document),
+            Ok(document) => take(document),
             Err(Stop(fault)) => {
-                documents.push(Err(vec![fault]));
+                take(Err(vec![fault]));
                 match parser.proceed_next_document() {
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(error) => {
-                        documents.push(Err(vec![Stop::from(error).0]));
+                        take(Err(vec![Stop::from(error).0]));
                         break;
                     }
                 }
             }
         }
     }
-    documents
 }
 
 /// What go-yaml reads and the YAML 1.2 specification does not, and the other way round.

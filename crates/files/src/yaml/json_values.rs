@@ -31,15 +31,14 @@ pub(super) fn split(text: &str) -> Option<Vec<Value<'_>>> {
 }
 
 impl Value<'_> {
-    pub(super) fn documents(self) -> Vec<Document> {
-        let mut documents = compose::parse(self.text);
-        for document in &mut documents {
-            match document {
+    pub(super) fn parse(self, take: &mut dyn FnMut(Document)) {
+        compose::parse(self.text, &mut |mut document| {
+            match &mut document {
                 Ok(node) => shift(node, self.start),
                 Err(faults) => faults.iter_mut().for_each(|fault| fault.place = fault.place.from(self.start)),
             }
-        }
-        documents
+            take(document);
+        });
     }
 }
 

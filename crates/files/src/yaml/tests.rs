@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 /// The documents as JSON; faults as `line:column: message`.
 fn read(text: &str) -> Vec<String> {
-    let documents = parse(text).into_iter().map(|document| match document {
+    let documents = documents(text).into_iter().map(|document| match document {
         Ok(node) => node.to_json().to_string(),
         Err(faults) => {
             let faults = faults.iter().map(|f| format!("{}: {}", f.place, f.message));
@@ -235,7 +235,7 @@ proptest! {
     #[test]
     fn json_means_itself(value in json()) {
         let text = value.to_string();
-        let read = parse(&text);
+        let read = documents(&text);
         if value.is_null() {
             prop_assert!(read.is_empty());
         } else {
@@ -259,4 +259,10 @@ fn json() -> impl Strategy<Value = serde_json::Value> {
                 .prop_map(|map| serde_json::Value::Object(map.into_iter().collect())),
         ]
     })
+}
+
+fn documents(text: &str) -> Vec<super::Document> {
+    let mut documents = Vec::new();
+    parse(text, |document| documents.push(document));
+    documents
 }
