@@ -64,7 +64,7 @@ object! {
         /// Where calls go.
         pub backend_refs as "backendRefs": Vec<GrpcBackendRef> [.max_items(MAX_BACKENDS)],
         /// Whether calls of one session go to one endpoint.
-        pub session_persistence as "sessionPersistence": Option<SessionPersistence>,
+        pub session_persistence as "sessionPersistence": Option<Box<SessionPersistence>>,
     }
 }
 

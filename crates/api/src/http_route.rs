@@ -73,7 +73,7 @@ object! {
         /// What is tried again.
         pub retry: Option<HttpRouteRetry>,
         /// Whether requests of one session go to one endpoint.
-        pub session_persistence as "sessionPersistence": Option<SessionPersistence>,
+        pub session_persistence as "sessionPersistence": Option<Box<SessionPersistence>>,
     }
     rules filters::HTTP_RULE
 }

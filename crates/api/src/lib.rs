@@ -39,6 +39,7 @@ pub mod object;
 mod patterns;
 pub mod port;
 pub mod quantity;
+pub mod recent;
 pub mod reference_grant;
 pub mod references;
 mod resource;

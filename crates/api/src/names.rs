@@ -1,10 +1,11 @@
 //! Names as the Gateway API writes them, each with the limits of its CRD type, and [`ObjectKey`].
 
-use std::{fmt, sync::Arc};
+use std::{fmt, ops::Deref, sync::Arc};
 
 use crate::{
     kind::Kind,
     patterns::{DNS_LABEL, DNS_SUBDOMAIN, GROUP, KIND},
+    recent,
     text::text,
 };
 
@@ -47,9 +48,13 @@ impl Group {
 
 /// What identifies an object. The version is no part of it: all served versions are one object.
 ///
-/// Ordered by kind, then namespace, then name.
+/// Ordered by kind, then namespace, then name. One pointer, for some twenty indexes hold the key of every route.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ObjectKey {
+pub struct ObjectKey(Arc<KeyParts>);
+
+/// What an [`ObjectKey`] consists of.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct KeyParts {
     /// The kind, which implies the group.
     pub kind: Kind,
     /// The namespace; empty for kinds that have none.
@@ -60,9 +65,17 @@ pub struct ObjectKey {
 
 impl ObjectKey {
     /// The key of an object; `namespace` is dropped for kinds that are cluster-wide.
-    pub fn new(kind: Kind, namespace: impl Into<Arc<str>>, name: impl Into<Arc<str>>) -> Self {
-        let namespace = if kind.is_namespaced() { namespace.into() } else { Arc::from("") };
-        Self { kind, namespace, name: name.into() }
+    pub fn new(kind: Kind, namespace: impl AsRef<str>, name: impl Into<Arc<str>>) -> Self {
+        let namespace = recent::shared(if kind.is_namespaced() { namespace.as_ref() } else { "" });
+        Self(Arc::new(KeyParts { kind, namespace, name: name.into() }))
+    }
+}
+
+impl Deref for ObjectKey {
+    type Target = KeyParts;
+
+    fn deref(&self) -> &KeyParts {
+        &self.0
     }
 }
 

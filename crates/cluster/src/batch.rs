@@ -1,5 +1,6 @@
 //! [`Batch`]: what a cluster has said since the last one.
 
+use crate::Packed;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Change;
 use serde_json::Value;
@@ -47,7 +48,14 @@ pub struct Held {
     /// Which generation of the spec it is.
     pub generation: i64,
     /// Its status as the API server has it, foreign parts included.
-    pub status: Option<Arc<Value>>,
+    pub status: Option<Packed>,
+}
+
+impl Held {
+    /// Its status; null if it has none.
+    pub(crate) fn status(&self) -> Value {
+        self.status.as_ref().map(Packed::value).unwrap_or_default()
+    }
 }
 
 /// What keeps us from reading the cluster, or no longer does.

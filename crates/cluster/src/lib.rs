@@ -31,6 +31,7 @@ mod mirror;
 #[cfg(test)]
 mod mock;
 mod node;
+mod packed;
 mod pauses;
 mod raw;
 mod reads;
@@ -49,6 +50,7 @@ pub use fleets::{Demand, FleetNews, FleetWriter, Fleets, Governed};
 pub use kube::Client;
 pub use leases::{Candidate, Election};
 pub use node::zone_of;
+pub use packed::Packed;
 pub use secrets::{HeldSecret, KeptSecret};
 pub use services::{InCluster, ServiceWriter};
 pub use writer::{FIELD_MANAGER, StatusWriter, WriteCounts};

@@ -16,10 +16,9 @@ use std::sync::Arc;
 
 use kube::Client;
 use portcullis_api::ObjectKey;
-use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 
-use crate::Seen;
+use crate::{Packed, Seen};
 pub use counts::WriteCounts;
 use desk::Desk;
 
@@ -37,7 +36,7 @@ pub struct StatusWriter {
 #[derive(Debug)]
 enum News {
     Seen(Vec<Seen>),
-    Wanted(Vec<(ObjectKey, Option<Arc<Value>>)>),
+    Wanted(Vec<(ObjectKey, Option<Packed>)>),
 }
 
 impl StatusWriter {
@@ -60,7 +59,7 @@ impl StatusWriter {
     /// Takes the statuses that we want, without `lastTransitionTime`s; none: nothing of ours shall stand there.
     ///
     /// Nothing is done about an object before this has named it once.
-    pub fn want(&self, statuses: Vec<(ObjectKey, Option<Arc<Value>>)>) {
+    pub fn want(&self, statuses: Vec<(ObjectKey, Option<Packed>)>) {
         self.tell(News::Wanted(statuses));
     }
 

@@ -18,7 +18,7 @@ use crate::exit::Failure;
 pub(crate) use binding::{cause, message as bind_message};
 pub(crate) use stand_ins::StandIns;
 
-use crate::statuses::{Statuses, status_json};
+use crate::statuses::Statuses;
 use news::{News, is_news};
 
 /// What serves the model.
@@ -207,8 +207,8 @@ impl Control {
         let known: Vec<&str> = self.unbound.values().map(String::as_str).collect();
         let mut news = News::default();
         for object in objects {
-            let status = resolved.statuses.get(object).map(|status| status_json(status));
-            news.flips(&self.statuses.update(object, status, &now), &known);
+            let status = resolved.statuses.get(object).map(Arc::as_ref);
+            news.flips(&self.statuses.follow(object, status, &now), &known);
             let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
             let current: Vec<Diagnostic> =
                 findings.iter().filter(|finding| is_news(finding)).cloned().collect();

@@ -34,10 +34,10 @@ use files::Files;
 pub(crate) use options::Run;
 use serving::{has_routes, samples};
 
-/// What the files hold when this process starts.
+/// What the files hold when this process starts, but for the many objects that say nothing about a process.
 fn store(loaded: &Loaded) -> Store {
     let mut store = Store::new();
-    store.apply(loaded.objects.iter().cloned().map(Change::Put));
+    store.apply(loaded.objects.iter().filter(|object| !object.kind().is_route()).cloned().map(Change::Put));
     store
 }
 

@@ -88,6 +88,20 @@ impl Statuses {
         flips
     }
 
+    /// The same for who wants to know only what goes wrong and what is mended: routes with which all is well, the many, are
+    /// not remembered.
+    pub(crate) fn follow(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Flip> {
+        let is_well = status.is_some_and(is_route_that_is_well);
+        if is_well && !self.latest.contains_key(object) {
+            return Vec::new();
+        }
+        let flips = self.update(object, status.map(status_json), now);
+        if is_well {
+            self.latest.remove(object);
+        }
+        flips
+    }
+
     /// What can be told again is compared with what was told last, not with the pause between.
     fn see_through_unknown(&mut self, flip: &mut Flip) {
         let key = (flip.object.clone(), flip.part.clone(), flip.condition.clone());
@@ -107,6 +121,12 @@ impl Statuses {
         let items = self.latest.iter();
         items.map(|(object, status)| Item { object: object.clone(), status: status.clone() }).collect()
     }
+}
+
+fn is_route_that_is_well(status: &Status) -> bool {
+    let Status::Route(route) = status else { return false };
+    let mut conditions = route.parents.iter().flat_map(|parent| &parent.conditions);
+    conditions.all(|condition| is_good(&condition.condition_type, condition.status.as_str()))
 }
 
 /// Gives each condition of `after` the time of its last transition and tells which differ from `before`.

@@ -80,7 +80,7 @@ impl Query for Attachments {
     fn compute(&self, view: &View<'_>) -> Vec<Attachment> {
         let Some(route) = Common::read(view, &self.route) else { return Vec::new() };
         let hostnames = route.hostnames();
-        let mut attachments = Vec::new();
+        let mut attachments = Vec::with_capacity(route.parent_refs.len());
         for (index, reference) in route.parent_refs.iter().enumerate() {
             let Some(parent) = parent_key(reference, &self.route) else { continue };
             if let Some(found) = view.get(&AttachPoints { parent: parent.clone() }).as_ref() {
@@ -131,9 +131,11 @@ fn narrow(
         return Err(&ROUTE_NOT_ALLOWED);
     }
     let meets = |point: &&AttachPoint| hostnames.iter().any(|hostname| hostname.intersects(&point.hostname));
-    let taking: Vec<Arc<str>> =
-        allowing.into_iter().filter(meets).map(|point| Arc::clone(&point.name)).collect();
-    if taking.is_empty() { Err(&ROUTE_NO_MATCHING_HOSTNAME) } else { Ok(taking) }
+    let taking: Vec<&AttachPoint> = allowing.into_iter().filter(meets).collect();
+    if taking.is_empty() {
+        return Err(&ROUTE_NO_MATCHING_HOSTNAME);
+    }
+    Ok(taking.iter().map(|point| Arc::clone(&point.name)).collect())
 }
 
 /// Routes by listener, each list in the order of its keys.
@@ -223,7 +225,7 @@ impl Query for TakenBy {
     fn compute(&self, view: &View<'_>) -> Option<Taken> {
         let meaning = view.get(&Meaning { route: self.route.clone() });
         let meaning = meaning.as_ref().as_ref().filter(|meaning| meaning.refusal.is_none())?;
-        let mut listeners: Vec<(ObjectKey, Arc<str>)> = Vec::new();
+        let mut listeners: Vec<(ObjectKey, Arc<str>)> = Vec::with_capacity(1);
         for attachment in view.get(&Attachments { route: self.route.clone() }).iter() {
             for listener in attachment.listeners.iter().flatten() {
                 let listener = (attachment.parent.clone(), Arc::clone(listener));

@@ -126,7 +126,7 @@ fn tls(view: &View<'_>, key: &ClusterKey) -> Option<Arc<UpstreamTls>> {
         return None; // nobody who demands TLS is heard (`Speech::is_guardable`)
     }
     let Origin { kind, namespace, name } = &endpoints.origin;
-    let object = |kind| ObjectKey::new(kind, Arc::clone(namespace), Arc::clone(name));
+    let object = |kind| ObjectKey::new(kind, namespace, Arc::clone(name));
     let query = match &**kind {
         "Service" => {
             let backend = object(Kind::Service);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portcullis_api::status::{Condition, ConditionReason, ConditionStatus, ConditionType};
-use portcullis_api::{Diagnostic, FieldPath, ObjectKey};
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, recent};
 
 use crate::causes::Cause;
 
@@ -58,7 +58,7 @@ pub(crate) struct Conditions {
 
 impl Conditions {
     pub(crate) fn at(generation: i64) -> Conditions {
-        Conditions { generation, list: Vec::new() }
+        Conditions { generation, list: Vec::with_capacity(2) } // what a route has when all is well
     }
 
     /// Adds a condition. Types and reasons are constants of ours, valid by a test.
@@ -69,9 +69,10 @@ impl Conditions {
         reason: &str,
         message: impl Into<Arc<str>>,
     ) {
-        let (Ok(condition_type), Ok(reason)) =
-            (ConditionType::new(condition_type), ConditionReason::new(reason))
-        else {
+        let (Ok(condition_type), Ok(reason)) = (
+            ConditionType::new(recent::shared(condition_type)),
+            ConditionReason::new(recent::shared(reason)),
+        ) else {
             debug_assert!(false, "{condition_type} or {reason} is no valid name");
             return;
         };
@@ -81,7 +82,7 @@ impl Conditions {
             observed_generation: Some(self.generation),
             last_transition_time: None,
             reason,
-            message: message.into(),
+            message: recent::shared(&message.into()),
         });
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::names::Namespace;
-use portcullis_api::{Kind, ObjectKey};
+use portcullis_api::{Kind, ObjectKey, recent};
 use portcullis_model::Origin;
 
 /// How the model names an object.
@@ -12,7 +12,7 @@ pub(crate) fn origin(key: &ObjectKey) -> Origin {
 }
 
 fn kind_name(kind: Kind) -> Arc<str> {
-    Arc::from(kind.as_str())
+    recent::shared(kind.as_str())
 }
 
 /// The namespace that a reference means: its own, or else that of the object that refers.

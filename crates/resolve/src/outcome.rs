@@ -44,6 +44,7 @@ impl Outcome {
                 diagnostics.push(diagnostic);
             }
         }
-        Outcome { status: status.map(Arc::new), diagnostics: diagnostics.into() }
+        let diagnostics = if diagnostics.is_empty() { Arc::default() } else { diagnostics.into() };
+        Outcome { status: status.map(Arc::new), diagnostics }
     }
 }

@@ -70,7 +70,7 @@ impl Refusal {
         let read = |target: &Value| {
             let text = |field: &str| target.get(field).and_then(Value::as_str);
             let kind = Kind::of(text("group").unwrap_or_default(), text("kind")?)?;
-            let target = ObjectKey::new(kind, Arc::clone(&key.namespace), text("name")?);
+            let target = ObjectKey::new(kind, &key.namespace, text("name")?);
             Some((target, text("sectionName").map(Arc::from)))
         };
         written.into_iter().flatten().filter_map(read).collect()

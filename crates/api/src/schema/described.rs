@@ -10,6 +10,7 @@ use super::misfit::misfit;
 use super::{Integer, List, Schema, Shape, Text, TextFormat, Unique};
 use crate::{
     field_path::{FieldPath, Step},
+    recent,
     text::TextLimits,
 };
 
@@ -168,11 +169,12 @@ impl<T: Described> Described for Vec<T> {
         let Value::Array(items) = value else {
             return Err(ReadError::mismatch("a list", &value));
         };
-        items
-            .into_iter()
-            .enumerate()
-            .map(|(index, item)| T::read(item).map_err(|error| error.under(Step::Index(index))))
-            .collect()
+        // Not collected, which would keep room for four where most lists have one.
+        let mut list = Self::with_capacity(items.len());
+        for (index, item) in items.into_iter().enumerate() {
+            list.push(T::read(item).map_err(|error| error.under(Step::Index(index)))?);
+        }
+        Ok(list)
     }
 
     fn absent() -> Option<Self> {
@@ -230,7 +232,7 @@ impl Described for Arc<str> {
 
     fn read(value: Value) -> Result<Self, ReadError> {
         match value {
-            Value::String(text) => Ok(Self::from(text)),
+            Value::String(text) => Ok(recent::shared(&text)),
             other => Err(ReadError::mismatch("a string", &other)),
         }
     }

@@ -116,8 +116,9 @@ fn one_of_each(addresses: &[IpAddr]) -> Vec<IpAddr> {
 /// The addresses that the status of a Gateway shows, names apart.
 #[must_use]
 pub fn shown(gateway: Option<&Held>) -> Vec<IpAddr> {
-    let status = gateway.and_then(|held| held.status.as_deref());
-    let addresses = status.and_then(|status| status.get("addresses")?.as_array()).into_iter().flatten();
+    let status = gateway.map(Held::status);
+    let addresses =
+        status.as_ref().and_then(|status| status.get("addresses")?.as_array()).into_iter().flatten();
     addresses.filter_map(|address| address.get("value")?.as_str()?.parse().ok()).collect()
 }
 

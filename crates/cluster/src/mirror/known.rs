@@ -9,7 +9,6 @@ use crate::kinds::{Extent, extent, has_status_of_ours};
 use crate::raw::Raw;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{AncestorEntry, Change, Report, ReportKey, SERVICE_NAME};
-use serde_json::Value;
 use std::sync::Arc;
 
 /// An object that has been handed on.
@@ -54,8 +53,7 @@ impl Mirror {
             }
             if known.print == raw.print && known.version == version {
                 known.age = age;
-                let status = raw.status.clone();
-                self.see(&key, Some(held(version, &raw, status)));
+                self.see(&key, Some(held(version, &raw)));
                 return;
             }
         }
@@ -154,8 +152,8 @@ impl Mirror {
     /// Says whose entries stand in the status of a policy, where there may be no room for ours, and of an
     /// EnvoyProxy, where those of what is gone are ours to remove.
     fn tell_ancestors(&mut self, policy: &ObjectKey, held: Option<&Held>) {
-        let status = held.and_then(|held| held.status.as_deref()).unwrap_or(&Value::Null);
-        let entries = AncestorEntry::read(status, &policy.namespace);
+        let status = held.map(Held::status).unwrap_or_default();
+        let entries = AncestorEntry::read(&status, &policy.namespace);
         self.batch.changes.push(if entries.is_empty() {
             Change::Retract(ReportKey::Ancestors(policy.clone()))
         } else {
@@ -182,5 +180,5 @@ const fn is_backend_or_content(kind: Kind) -> bool {
 fn service_of(key: &ObjectKey, content: &Content) -> Option<ObjectKey> {
     let Content::Admitted(Object::EndpointSlice(slice)) = content else { return None };
     let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME)?;
-    Some(ObjectKey::new(Kind::Service, Arc::clone(&key.namespace), name.as_str()))
+    Some(ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
 }

@@ -1,5 +1,6 @@
 //! [`Received`]: an object as it came, judged by admission.
 
+use crate::Packed;
 use crate::age::Age;
 use crate::batch::Held;
 use crate::kinds::is_held;
@@ -32,10 +33,9 @@ pub(super) struct Received {
 
 impl Received {
     /// Judges an object as it would be judged in a file: with the same defaults and the same rules.
-    pub(super) fn admit(key: ObjectKey, version: &'static str, mut raw: Raw) -> Self {
+    pub(super) fn admit(key: ObjectKey, version: &'static str, raw: Raw) -> Self {
         let age = Age::new(raw.resource_version());
-        let status = raw.status.take();
-        let held = held(version, &raw, status);
+        let held = held(version, &raw);
         let print = raw.print;
         let content = content(&key, version, raw.written);
         let targets = match &content {
@@ -47,13 +47,13 @@ impl Received {
 }
 
 /// What the API server holds.
-pub(super) fn held(version: &'static str, raw: &Raw, status: Option<Value>) -> Held {
+pub(super) fn held(version: &'static str, raw: &Raw) -> Held {
     Held {
         version,
         uid: raw.uid().into(),
         resource_version: raw.resource_version().into(),
         generation: raw.generation(),
-        status: status.map(Arc::new),
+        status: raw.status.as_ref().map(Packed::new),
     }
 }
 

@@ -193,7 +193,7 @@ impl Desk {
         match landing {
             Landing::Written { status, held } => {
                 let lacks = self.lacks.entry((key.kind, held.version)).or_default();
-                entry.settle(status, held, lacks);
+                entry.settle(&status, held, lacks);
                 self.count.send_modify(|counts| counts.written += 1);
             }
             Landing::Read(held) => entry.read(held),

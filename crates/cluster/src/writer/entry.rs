@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::flight::Task;
 use super::pace;
-use crate::Held;
 use crate::age::Age;
 use crate::statuses::{Author, Lacks, Merge, merge, names_no_owner, withdraw};
+use crate::{Held, Packed};
 
 /// What we want of an object's status.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -22,7 +22,7 @@ pub(super) enum Wanted {
     /// Nothing of ours.
     Nothing,
     /// This.
-    Status(Arc<Value>),
+    Status(Packed),
 }
 
 /// One object.
@@ -42,7 +42,7 @@ pub(super) struct Entry {
     /// A write met a newer version than `held`.
     stale: bool,
     /// The last write that came back otherwise than it was sent, and how it came back: writing it again is no use.
-    echo: Option<(Value, Option<Arc<Value>>)>,
+    echo: Option<(Packed, Option<Packed>)>,
     /// The uid of the object from which everything of ours was taken back.
     withdrawn: Option<Arc<str>>,
 }
@@ -69,11 +69,11 @@ impl Entry {
     }
 
     /// Notes how the API server holds what was written, and learns what its schema lacks.
-    pub(super) fn settle(&mut self, written: Value, held: Held, lacks: &mut Lacks) {
-        let answered = held.status.as_deref().unwrap_or(&Value::Null);
-        if *answered != written {
-            lacks.learn(&written, answered);
-            self.echo = Some((written, held.status.clone()));
+    pub(super) fn settle(&mut self, written: &Value, held: Held, lacks: &mut Lacks) {
+        let answered = &held.status();
+        if answered != written {
+            lacks.learn(written, answered);
+            self.echo = Some((Packed::new(written), held.status.clone()));
         } else {
             self.echo = None;
         }
@@ -126,10 +126,10 @@ impl Entry {
         if self.stale {
             return Some(Task::Get { version: held.version });
         }
-        let status = held.status.as_deref().unwrap_or(&Value::Null);
+        let status = &held.status();
         let merged = match &self.wanted {
             Wanted::Unsaid => return None,
-            Wanted::Status(wanted) => merge(key.kind, held.generation, status, wanted, author),
+            Wanted::Status(wanted) => merge(key.kind, held.generation, status, &wanted.value(), author),
             Wanted::Nothing if names_no_owner(key.kind) => return self.withdrawal(key.kind, held),
             Wanted::Nothing => withdraw(key.kind, held.generation, status, &Value::Null, author),
         };
@@ -142,7 +142,9 @@ impl Entry {
     }
 
     fn is_echo(&self, status: &Value, held: &Held) -> bool {
-        self.echo.as_ref().is_some_and(|(written, answered)| written == status && *answered == held.status)
+        self.echo
+            .as_ref()
+            .is_some_and(|(written, answered)| written.value() == *status && *answered == held.status)
     }
 
     /// Whose the conditions are must be read from the object itself.

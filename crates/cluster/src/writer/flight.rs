@@ -8,9 +8,9 @@ use portcullis_api::{Kind, ObjectKey};
 use serde_json::{Value, json};
 
 use super::FIELD_MANAGER;
-use crate::Held;
 use crate::requests::{self, Refusal};
 use crate::statuses::{Author, Merge, withdraw};
+use crate::{Held, Packed};
 
 /// How long an answer is waited for.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -70,7 +70,7 @@ pub(super) async fn fly(client: Client, key: ObjectKey, task: Task, controllers:
 fn what_to_withdraw(kind: Kind, object: &Value, held: &Held, controllers: &[Arc<str>]) -> Merge {
     let managed_fields = object.pointer("/metadata/managedFields").unwrap_or(&Value::Null);
     let author = Author { controllers, now: "", lacks: &Default::default() };
-    let status = held.status.as_deref().unwrap_or(&Value::Null);
+    let status = &held.status();
     withdraw(kind, held.generation, status, managed_fields, &author)
 }
 
@@ -104,6 +104,6 @@ fn held_of(object: &Value, version: &'static str) -> Option<Held> {
         uid: metadata.get("uid")?.as_str()?.into(),
         resource_version: metadata.get("resourceVersion")?.as_str()?.into(),
         generation: metadata.get("generation").and_then(Value::as_i64).unwrap_or(1),
-        status: object.get("status").cloned().map(Arc::new),
+        status: object.get("status").map(Packed::new),
     })
 }

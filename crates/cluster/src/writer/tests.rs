@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portcullis_api::Kind;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::Held;
@@ -31,7 +31,7 @@ fn seen(cluster: &Cluster, key: &ObjectKey) -> Seen {
         uid: object["metadata"]["uid"].as_str().unwrap().into(),
         resource_version: object["metadata"]["resourceVersion"].as_str().unwrap().into(),
         generation: object["metadata"]["generation"].as_i64().unwrap(),
-        status: object.get("status").cloned().map(Arc::new),
+        status: object.get("status").map(Packed::new),
     });
     Seen { key: key.clone(), held }
 }
@@ -43,8 +43,8 @@ fn entry(controller: &str, accepted: &str) -> Value {
     json!({"parentRef": {"name": "gw"}, "controllerName": controller, "conditions": [condition]})
 }
 
-fn wanted(accepted: &str) -> Option<Arc<Value>> {
-    Some(Arc::new(json!({"parents": [entry(US, accepted)]})))
+fn wanted(accepted: &str) -> Option<Packed> {
+    Some(Packed::new(&json!({"parents": [entry(US, accepted)]})))
 }
 
 struct Bench {
@@ -64,7 +64,7 @@ impl Bench {
         self.writer.seen(vec![seen(&self.cluster, key)]);
     }
 
-    fn want(&self, key: &ObjectKey, status: Option<Arc<Value>>) {
+    fn want(&self, key: &ObjectKey, status: Option<Packed>) {
         self.writer.want(vec![(key.clone(), status)]);
     }
 
@@ -247,7 +247,7 @@ async fn what_the_schema_lacks_is_learned_from_the_first_answer() {
     let keys = ["a", "b"].map(|name| ObjectKey::new(Kind::Gateway, "default", name));
     let bench = Bench::new(&cluster, true);
     let conditions = entry("", "True")["conditions"].clone();
-    let wanted = |sets| Some(Arc::new(json!({"conditions": conditions, "attachedListenerSets": sets})));
+    let wanted = |sets| Some(Packed::new(&json!({"conditions": conditions, "attachedListenerSets": sets})));
     for key in &keys {
         put(&cluster, key);
         bench.see(key);

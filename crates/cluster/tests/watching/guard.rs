@@ -62,6 +62,6 @@ async fn a_change_of_the_status_alone_is_no_change_to_the_store() {
     with_status["status"] = json!({"conditions": []});
     fake.put(with_status);
     watcher.until(|watcher| watcher.held[&web].status.is_some()).await;
-    assert_eq!(watcher.held[&web].status.as_deref(), Some(&json!({"conditions": []})));
+    assert_eq!(watcher.held[&web].status, Some(portcullis_cluster::Packed::new(&json!({"conditions": []}))));
     assert_eq!(watcher.changes, Vec::<String>::new());
 }

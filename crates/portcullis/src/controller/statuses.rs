@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus, verdict};
-use portcullis_cluster::{Client, Seen, StatusWriter};
+use portcullis_cluster::{Client, Packed, Seen, StatusWriter};
 use portcullis_resolve::Status;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -67,7 +67,7 @@ impl Statuses {
             } else if self.unsure.keeps_back(&object, now, (now + PATIENCE).max(self.expected)) {
                 continue;
             }
-            wanted.push((object, status.map(|status| Arc::new(status_json(status)))));
+            wanted.push((object, status.map(|status| Packed::new(&status_json(status)))));
         }
         if !wanted.is_empty() {
             self.writer.want(wanted);

@@ -128,7 +128,7 @@ fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
 /// The object of an origin.
 pub(crate) fn object(origin: &Origin) -> Option<ObjectKey> {
     let kind = Kind::ALL.iter().find(|kind| kind.as_str() == &*origin.kind)?;
-    Some(ObjectKey::new(*kind, Arc::clone(&origin.namespace), Arc::clone(&origin.name)))
+    Some(ObjectKey::new(*kind, &origin.namespace, Arc::clone(&origin.name)))
 }
 
 #[cfg(test)]

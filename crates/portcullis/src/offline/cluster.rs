@@ -78,8 +78,6 @@ fn allotted(seen: &Seen) -> Option<Change> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use portcullis_api::ObjectKey;
     use portcullis_cluster::Held;
     use serde_json::{Value, json};
@@ -94,7 +92,7 @@ mod tests {
                 uid: "u".into(),
                 resource_version: "1".into(),
                 generation: 1,
-                status: Some(Arc::new(status)),
+                status: Some(portcullis_cluster::Packed::new(&status)),
             };
             Seen { key: ObjectKey::new(kind, "edge", "web"), held: Some(held) }
         };

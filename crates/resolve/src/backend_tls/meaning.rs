@@ -176,6 +176,6 @@ fn bundle(
     let known = authorities::kind_of(view, reference.group.as_str(), kind).ok_or_else(|| {
         (&POLICY_CA_KIND, format!("{kind} {name} is of a kind that holds no CA certificates"))
     })?;
-    let object = ObjectKey::new(known, Arc::clone(&owner.namespace), name);
+    let object = ObjectKey::new(known, &owner.namespace, name);
     (*view.get(&Authorities { object })).clone().map_err(|why| (&POLICY_CA_REF, why))
 }

@@ -111,7 +111,7 @@ impl Query for Namespaces {
     type Value = BTreeSet<Arc<str>>;
 
     fn compute(&self, view: &View<'_>) -> BTreeSet<Arc<str>> {
-        view.all(Kind::BackendTlsPolicy).into_iter().map(|policy| policy.namespace).collect()
+        view.all(Kind::BackendTlsPolicy).into_iter().map(|policy| Arc::clone(&policy.namespace)).collect()
     }
 }
 

@@ -29,7 +29,7 @@ impl Target {
     /// A `Backend` has no names for its ports: whichever section is named, it is the whole.
     pub(super) fn of(reference: &PolicyTargetRef, namespace: &Arc<str>) -> Option<Target> {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
-        let backend = ObjectKey::new(kind, Arc::clone(namespace), reference.name.shared());
+        let backend = ObjectKey::new(kind, namespace, reference.name.shared());
         Self::within(backend, reference.section_name.as_ref().map(SectionName::shared))
     }
 

@@ -29,7 +29,7 @@ impl Query for EndpointsOf {
 
     fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
         let origin = &self.key.origin;
-        let object = |kind| ObjectKey::new(kind, Arc::clone(&origin.namespace), Arc::clone(&origin.name));
+        let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
         let mut endpoints = match &*origin.kind {
             "Service" => of_service(view, &object(Kind::Service), self.key.port, self.key.transport),
             "Backend" => of_backend(view, &object(Kind::Backend)),

@@ -54,8 +54,7 @@ fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
 /// routes refer to: what a route can speak must not depend on which endpoints are there.
 fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
     let name = slice.metadata.labels.as_ref().and_then(|labels| labels.get(SERVICE_NAME));
-    let service =
-        name.map(|name| ObjectKey::new(Kind::Service, std::sync::Arc::clone(&key.namespace), name.as_str()));
+    let service = name.map(|name| ObjectKey::new(Kind::Service, &key.namespace, name.as_str()));
     let Some(service) = service.and_then(|service| view.service(&service)) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
     let differing = ports.filter_map(|(index, port)| {

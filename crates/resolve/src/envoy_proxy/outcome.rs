@@ -273,7 +273,7 @@ fn left_behind(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyP
     let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
     let mut stale: Vec<ObjectKey> = entries
         .map(|ancestor| match ancestor.kind {
-            Kind::GatewayClass => ObjectKey::new(ancestor.kind, "", ancestor.name),
+            Kind::GatewayClass => ObjectKey::new(ancestor.kind, "", &*ancestor.name),
             _ => ancestor,
         })
         .filter(|ancestor| users.iter().all(|user| user.key != *ancestor))

@@ -116,7 +116,7 @@ impl RuleMeaning {
         if source.is_empty() {
             return vec![any()];
         }
-        let mut matches = Vec::new();
+        let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
             match read(source, &path.field("matches").index(index)) {
                 Ok(read) => matches.push(read),

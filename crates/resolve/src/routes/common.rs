@@ -33,7 +33,7 @@ impl<'a> Common<'a> {
 
     /// The route's own hostnames; one that names none takes every host.
     pub(crate) fn hostnames(&self) -> Vec<HostPattern> {
-        let mut hostnames: Vec<HostPattern> = Vec::new();
+        let mut hostnames: Vec<HostPattern> = Vec::with_capacity(self.hostnames.len());
         for hostname in self.hostnames {
             let pattern = HostPattern::parse(hostname.as_str());
             if !hostnames.contains(&pattern) {

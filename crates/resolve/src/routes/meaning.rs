@@ -161,6 +161,6 @@ impl Query for RouteClusters {
         let mut clusters = taken.route.clusters();
         clusters.sort();
         clusters.dedup();
-        clusters.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect()
+        clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
     }
 }

@@ -29,7 +29,7 @@ impl Query for RouteOutcome {
         let generation = route.metadata.generation.unwrap_or(1);
         let mut findings = Vec::new();
         let refused = refused_by_engine::findings(view, &self.key);
-        let mut parents = Vec::new();
+        let mut parents = Vec::with_capacity(attachments.len());
         let references = FieldPath::of("spec").field("parentRefs");
         for (index, reference) in route.parent_refs.iter().enumerate() {
             let path = references.index(index);

@@ -93,7 +93,7 @@ fn shown(name: &str, addresses: &[&str]) -> Seen {
         uid: "u".into(),
         resource_version: "1".into(),
         generation: 1,
-        status: Some(Arc::new(json!({"addresses": addresses}))),
+        status: Some(crate::Packed::new(&json!({"addresses": addresses}))),
     };
     Seen { key: key(name), held: Some(held) }
 }
