@@ -9,7 +9,8 @@
 //! (where they lead).
 //!
 //! Parts are shared by [`Arc`]: equal parts of two successive models are the same allocation, so an engine
-//! may compare by pointer to find what a change touched.
+//! may compare by pointer to find what a change touched. What there may be thousands of is in a [`SharedList`] or a
+//! [`SharedMap`], which tell that without a look at the rest.
 #![forbid(unsafe_code)]
 
 mod access_log;
@@ -31,6 +32,8 @@ mod redirect;
 mod retry;
 mod route;
 mod serial;
+mod shared_list;
+mod shared_map;
 mod tls;
 mod topology;
 mod trust;
@@ -54,7 +57,7 @@ pub use cors::{Cors, Listed, OriginPattern, Origins};
 pub use filter::{Filter, HeaderModifier, HeaderName, HeaderValue, PathRewrite, RewriteUrl};
 pub use hostname::{HostPattern, HostRank, Hostname};
 pub use l4_route::{L4Route, L4Routes, Transport};
-pub use listener::{Listener, ListenerId, ListenerProtocol, Port, RouteOrder};
+pub use listener::{Listener, ListenerChange, ListenerId, ListenerProtocol, Port, RouteOrder};
 pub use listener_filters::ListenerFilters;
 pub use matching::{CallMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
 pub use mirror::{Mirror, MirrorShare};
@@ -64,6 +67,8 @@ pub use pattern::{Pattern, PatternError};
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use retry::Retry;
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};
+pub use shared_list::{Difference, Items, SharedList};
+pub use shared_map::SharedMap;
 pub use tls::{
     Alpn, CipherSuite, ClientMode, ClientValidation, Curve, Named, SignatureScheme, TlsOptions, TlsServer,
     TlsVersion,
@@ -108,9 +113,9 @@ pub struct Model {
     /// address. A fleet is named by the Gateway that it serves, or by the GatewayClass that merges its Gateways.
     pub fleets: Arc<BTreeMap<Origin, Arc<Ports>>>,
     /// How each backend is spoken to. Every [`Target::Cluster`] of a rule has its entry.
-    pub clusters: Arc<BTreeMap<ClusterKey, Arc<Cluster>>>,
+    pub clusters: Arc<SharedMap<ClusterKey, Arc<Cluster>>>,
     /// Where each backend's instances are. Every cluster's `endpoints` key has its entry, possibly empty.
-    pub endpoints: Arc<BTreeMap<EndpointsKey, Arc<Endpoints>>>,
+    pub endpoints: Arc<SharedMap<EndpointsKey, Arc<Endpoints>>>,
 }
 
 impl Model {

@@ -6,21 +6,55 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AccessLog, Certificate, HostPattern, L4Route, L4Routes, ListenerFilters, Origin, Route, TlsServer,
-    Transport, Tuning,
+    AccessLog, Certificate, Difference, HostPattern, L4Route, L4Routes, ListenerFilters, Origin, Route,
+    SharedList, TlsServer, Transport, Tuning,
 };
 
 /// What is served at one address and port over one transport: listeners that share it, told apart by protocol and
 /// hostname.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Port {
     /// All accepted listeners of the port, in merged order. No two share protocol and hostname. A port of UDP that has
     /// one for HTTP/3 is also the port of TCP of that number: all its listeners keep their hosts from broader ones.
-    pub listeners: Vec<Arc<Listener>>,
+    pub listeners: SharedList<Listener>,
+}
+
+/// A listener that has come, changed or gone.
+#[derive(Debug)]
+pub struct ListenerChange {
+    /// What it was.
+    pub old: Option<Arc<Listener>>,
+    /// What it is.
+    pub new: Option<Arc<Listener>>,
+}
+
+impl ListenerChange {
+    /// Which listener it is.
+    #[must_use]
+    pub fn id(&self) -> Option<&ListenerId> {
+        self.new.as_ref().or(self.old.as_ref()).map(|listener| &listener.id)
+    }
 }
 
 impl Port {
+    /// The listeners that are not the allocations that they were in an earlier version of the port.
+    #[must_use]
+    pub fn since(&self, earlier: &Port) -> Vec<ListenerChange> {
+        let Difference { mut gone, mut new } = self.listeners.since(&earlier.listeners);
+        for listeners in [&mut gone, &mut new] {
+            listeners.sort_by(|one, other| one.id.cmp(&other.id));
+        }
+        let (mut gone, mut changes) = (gone.into_iter().peekable(), Vec::new());
+        let left = |old| ListenerChange { old: Some(old), new: None };
+        for new in new {
+            changes.extend(std::iter::from_fn(|| gone.next_if(|old| old.id < new.id)).map(left));
+            changes.push(ListenerChange { old: gone.next_if(|old| old.id == new.id), new: Some(new) });
+        }
+        changes.extend(gone.map(left));
+        changes
+    }
+
     /// Whether HTTP/3 is served at this port number.
     #[must_use]
     pub fn speaks_quic(&self) -> bool {
@@ -54,9 +88,9 @@ pub struct Listener {
     pub tuning: Arc<Tuning>,
     /// The routes for requests that are attached to it, in no particular order. Those of the protocols below HTTP are
     /// with the protocol.
-    pub routes: Vec<Arc<Route>>,
+    pub routes: SharedList<Route>,
     /// The GRPCRoutes attached to it, in no particular order. gRPC calls try these first; nothing else does.
-    pub grpc_routes: Vec<Arc<Route>>,
+    pub grpc_routes: SharedList<Route>,
 }
 
 /// What decides between two matches under one hostname that both take a request.

@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use portcullis_model::{BindAddress, Locality, Model, Port, Transport};
+use portcullis_model::{BindAddress, Locality, Model, Transport};
 use tokio::sync::oneshot;
 
 use crate::listen::OpenPort;
@@ -18,7 +18,7 @@ use crate::listen::inherited::{Inherited, share};
 use crate::proxy::Report;
 use crate::quic::{Bequest, Estate, Identity, Junction, Keys, Parting, Place, Sockets};
 use crate::shared::{Phase, Shared};
-use crate::tables::Builder;
+use crate::tables::{Builder, Config, ServedPort};
 use crate::telemetry::admin::{self, AdminSocket};
 use crate::worker::{Command, WorkerHandle};
 
@@ -103,16 +103,16 @@ impl Control {
 
     pub(crate) fn apply(&self, model: &Arc<Model>) {
         let mut state = self.state();
-        self.shared.logs.open(model);
         let config = state.builder.build(Arc::clone(model));
-        self.shared.publish(config);
-        state.refresh();
+        self.shared.logs.open(config.samples(model));
         let gone: Vec<BindAddress> = state
             .bindings
             .iter()
-            .filter(|entry| !is_for(model, *entry))
+            .filter(|entry| !is_for(&config, *entry))
             .map(|(address, _)| *address)
             .collect();
+        self.shared.publish(config);
+        state.refresh();
         state.ending.retain(|_, quic| quic.port.strong_count() > 0);
         for address in gone {
             let bound = state.bindings.remove(&address).and_then(Result::ok);
@@ -265,10 +265,10 @@ impl Control {
     }
 }
 
-/// Whether a binding is what the model wants at its address.
-fn is_for(model: &Model, (address, binding): (&BindAddress, &Binding)) -> bool {
-    let quic = |port: &Port| address.transport == Transport::Udp && port.speaks_quic();
-    let port = model.ports.get(address);
+/// Whether a binding is what the configuration wants at its address.
+fn is_for(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool {
+    let quic = |port: &ServedPort| address.transport == Transport::Udp && port.quic;
+    let port = config.ports.get(address);
     port.is_some_and(|port| binding.as_ref().map_or(true, |bound| bound.quic.is_some() == quic(port)))
 }
 

@@ -4,11 +4,12 @@ mod build;
 mod clusters;
 mod prerouting;
 pub(crate) mod rule;
+mod samples;
 
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use portcullis_model::BindAddress;
+use portcullis_model::{BindAddress, Model, Port};
 use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use build::Builder;
@@ -27,7 +28,22 @@ pub(crate) struct Config {
     pub(crate) sinks: Sinks,
 }
 
+impl Config {
+    /// Listeners that have all logs of a model among them, in its order.
+    pub(crate) fn samples<'c>(
+        &'c self,
+        model: &'c Model,
+    ) -> impl Iterator<Item = &'c Arc<portcullis_model::Listener>> {
+        model
+            .ports
+            .keys()
+            .filter_map(|address| self.ports.get(address))
+            .flat_map(|port| &port.samples.listeners)
+    }
+}
+
 /// What is served at one address and port.
+#[derive(Default)]
 pub(crate) struct ServedPort {
     pub(crate) table: Arc<PortTable<CompiledRule>>,
     /// What is to be seen of requests for the listeners' logs, if there are any.
@@ -41,6 +57,8 @@ pub(crate) struct ServedPort {
     pub(crate) quic: bool,
     /// Some listener speaks HTTP in clear.
     pub(crate) clear: bool,
+    /// One listener of each sort.
+    samples: Port,
 }
 
 /// A listener's table with compiled rules.

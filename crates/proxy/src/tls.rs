@@ -13,4 +13,4 @@ mod sessions;
 pub(crate) use admission::Admission;
 pub(crate) use config::TlsListener;
 pub(crate) use handshake::{Chosen, accept, choose};
-pub(crate) use sessions::{Sessions, TlsPort};
+pub(crate) use sessions::TlsPort;

@@ -26,10 +26,17 @@ impl View {
     pub(crate) fn current(&self, shared: &Shared) -> Rc<Version> {
         let generation = shared.generation();
         if self.0.borrow().generation != generation {
-            // The number is read before: a newer configuration under it is looked for again.
-            self.0.replace(Rc::new(Version { generation, config: shared.config() }));
+            self.renew(shared, generation);
         }
         Rc::clone(&self.0.borrow())
+    }
+
+    /// Takes the new configuration and lets go of the old one. `cargo xtask instructions` counts it by this name.
+    #[cold]
+    #[inline(never)]
+    fn renew(&self, shared: &Shared, generation: u64) {
+        // The number is read before: a newer configuration under it is looked for again.
+        self.0.replace(Rc::new(Version { generation, config: shared.config() }));
     }
 }
 

@@ -1,9 +1,9 @@
 //! Which routes attach to which listeners.
 
+mod attached;
+
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::ControllerName;
 use portcullis_api::{Kind, ObjectKey};
@@ -12,11 +12,12 @@ use portcullis_model::HostPattern;
 use crate::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
 use crate::gateways::OurGateway;
 use crate::listeners::{DeclaredListeners, parent_of};
-use crate::memo::{Changes, Query};
+use crate::memo::Query;
 use crate::namespaces::Allowed;
 use crate::origin::namespace_or;
 use crate::routes::{Common, Meaning, ServedRoute};
 use crate::view::View;
+pub(crate) use attached::{ListenerRoutes, RouteCount};
 
 /// What routes see of a Gateway or ListenerSet. Nothing if it is absent, of another kind or not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -138,63 +139,6 @@ fn narrow(
     Ok(taking.iter().map(|point| Arc::clone(&point.name)).collect())
 }
 
-/// Routes by listener, each list in the order of its keys.
-type ByListener = HashMap<Arc<str>, Vec<(ObjectKey, ServedRoute)>, FixedState>;
-
-/// The accepted routes of a Gateway's or ListenerSet's own listeners.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct RoutesOf {
-    parent: ObjectKey,
-}
-
-impl Query for RoutesOf {
-    type Value = ByListener;
-
-    const REVISES: bool = true;
-
-    fn compute(&self, view: &View<'_>) -> Self::Value {
-        let mut by_listener = Self::Value::default();
-        for kind in &view.engine().capabilities.route_kinds {
-            for key in view.attached(*kind, &self.parent) {
-                let taken = view.get(&TakenBy { route: key.clone() });
-                let Some(taken) = taken.as_ref() else { continue };
-                for (_, listener) in taken.listeners.iter().filter(|(parent, _)| *parent == self.parent) {
-                    let routes = by_listener.entry(Arc::clone(listener)).or_default();
-                    routes.push((key.clone(), taken.route.clone()));
-                }
-            }
-        }
-        by_listener
-    }
-
-    /// A route's change costs its own place in the lists, not theirs.
-    fn revise(&self, view: &View<'_>, old: &ByListener, changed: &Changes) -> Option<ByListener> {
-        let mut by_listener = old.clone();
-        for query in changed.only::<TakenBy>()? {
-            let taken = view.get(query);
-            let taken = taken.as_ref().as_ref();
-            for (name, routes) in &mut by_listener {
-                let place = routes.binary_search_by(|(key, _)| key.cmp(&query.route));
-                let here = taken.filter(|taken| taken.is_by(&self.parent, name));
-                let entry = here.map(|taken| (query.route.clone(), taken.route.clone()));
-                match (place, entry) {
-                    (Ok(place), Some(entry)) => drop(routes.splice(place..=place, [entry])),
-                    (Ok(place), None) => drop(routes.remove(place)),
-                    (Err(place), Some(entry)) => routes.insert(place, entry),
-                    (Err(_), None) => {}
-                }
-            }
-            for (taken, name) in taken.iter().flat_map(|taken| taken.names_of(&self.parent)) {
-                if !by_listener.contains_key(name) {
-                    by_listener.insert(Arc::clone(name), vec![(query.route.clone(), taken.route.clone())]);
-                }
-            }
-        }
-        by_listener.retain(|_, routes| !routes.is_empty());
-        Some(by_listener)
-    }
-}
-
 /// An accepted route, and the listeners that take it, each once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TakenBy {
@@ -206,17 +150,6 @@ pub(crate) struct Taken {
     pub(crate) route: ServedRoute,
     /// By the object that has the listener, and its name there.
     listeners: Vec<(ObjectKey, Arc<str>)>,
-}
-
-impl Taken {
-    fn is_by(&self, parent: &ObjectKey, listener: &Arc<str>) -> bool {
-        self.names_of(parent).any(|(_, name)| name == listener)
-    }
-
-    /// The names of the listeners of one object, each beside this.
-    fn names_of(&self, parent: &ObjectKey) -> impl Iterator<Item = (&Taken, &Arc<str>)> {
-        self.listeners.iter().filter(move |(to, _)| to == parent).map(move |(_, name)| (self, name))
-    }
 }
 
 impl Query for TakenBy {
@@ -235,49 +168,5 @@ impl Query for TakenBy {
             }
         }
         (!listeners.is_empty()).then(|| Taken { route: meaning.route.clone(), listeners })
-    }
-}
-
-/// The accepted routes of one listener, whether or not the listener itself is accepted.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ListenerRoutes {
-    pub(crate) owner: ObjectKey,
-    pub(crate) name: Arc<str>,
-}
-
-/// How many routes [`ListenerRoutes`] has.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RouteCount {
-    pub(crate) owner: ObjectKey,
-    pub(crate) name: Arc<str>,
-}
-
-impl Query for RouteCount {
-    type Value = usize;
-
-    fn compute(&self, view: &View<'_>) -> usize {
-        view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) }).routes.len()
-    }
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Attached {
-    pub(crate) routes: Vec<ServedRoute>,
-}
-
-impl Attached {
-    /// The routes of a sort.
-    pub(crate) fn all<R>(&self, sort: impl Fn(&ServedRoute) -> Option<&Arc<R>>) -> Vec<Arc<R>> {
-        self.routes.iter().filter_map(sort).cloned().collect()
-    }
-}
-
-impl Query for ListenerRoutes {
-    type Value = Attached;
-
-    fn compute(&self, view: &View<'_>) -> Attached {
-        let routes = view.get(&RoutesOf { parent: self.owner.clone() });
-        let here = routes.get(&self.name).into_iter().flatten();
-        Attached { routes: here.map(|(_, route)| route.clone()).collect() }
     }
 }

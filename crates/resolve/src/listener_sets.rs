@@ -7,11 +7,13 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 
 use crate::age::Seniority;
-use crate::gateways::{AllowedSets, GroupOf, IsServed, OurGateway};
+use crate::gateways::{AllowedSets, IsServed, OurGateway};
 use crate::listeners::parent_of;
 use crate::memo::Query;
+use crate::tally::Tally;
 use crate::view::View;
-pub(crate) use status::{IsGood, SetOutcome};
+use status::IsGood;
+pub(crate) use status::SetOutcome;
 
 /// Where a ListenerSet stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,41 +53,62 @@ impl Query for PlaceOf {
     }
 }
 
-/// When a ListenerSet came.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct SetSeniority {
-    set: ObjectKey,
+/// Where the listeners of an object stand in the merged order: those of all Gateways before those of ListenerSets, and
+/// the older first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) is_set: bool,
+    pub(crate) seniority: Seniority,
+    pub(crate) gateway: ObjectKey,
 }
 
-impl Query for SetSeniority {
-    type Value = Option<Seniority>;
+/// The rank of a Gateway that is served, or of a ListenerSet that is attached.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RankOf {
+    pub(crate) owner: ObjectKey,
+}
 
-    fn compute(&self, view: &View<'_>) -> Option<Seniority> {
-        Some(Seniority::of(&self.set, &view.listener_set(&self.set)?.metadata))
+impl Query for RankOf {
+    type Value = Option<Arc<Rank>>;
+
+    fn compute(&self, view: &View<'_>) -> Option<Arc<Rank>> {
+        let owner = || self.owner.clone();
+        if self.owner.kind == Kind::Gateway {
+            let seniority = view.get(&OurGateway { key: owner() }).as_ref().as_ref()?.seniority.clone();
+            let rank = Rank { is_set: false, seniority, gateway: owner() };
+            return view.get(&IsServed { gateway: owner() }).then(|| Arc::new(rank));
+        }
+        let Place::Attached(gateway) = Place::clone(&view.get(&PlaceOf { set: owner() })) else {
+            return None;
+        };
+        let seniority = Seniority::of(&self.owner, &view.listener_set(&self.owner)?.metadata);
+        Some(Arc::new(Rank { is_set: true, seniority, gateway }))
     }
 }
 
-/// The attached ListenerSets of a group of Gateways in merged order, each with its Gateway's place.
+/// How many ListenerSets of a Gateway count as attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct GroupSets {
-    pub(crate) leader: ObjectKey,
+pub(crate) struct GoodSets {
+    pub(crate) gateway: ObjectKey,
 }
 
-impl Query for GroupSets {
-    type Value = Vec<(ObjectKey, usize)>;
+impl Tally for GoodSets {
+    type Part = IsGood;
+    type Sum = i32;
 
-    fn compute(&self, view: &View<'_>) -> Vec<(ObjectKey, usize)> {
-        let group = view.get(&GroupOf { gateway: self.leader.clone() });
-        let mut sets: Vec<(Arc<Option<Seniority>>, ObjectKey, usize)> = Vec::new();
-        for (index, member) in group.members.iter().enumerate() {
-            for set in view.attached(Kind::ListenerSet, &member.gateway) {
-                if matches!(&*view.get(&PlaceOf { set: set.clone() }), Place::Attached(to) if *to == member.gateway)
-                {
-                    sets.push((view.get(&SetSeniority { set: set.clone() }), set, index));
-                }
-            }
-        }
-        sets.sort_by(|(one, ..), (other, ..)| one.cmp(other));
-        sets.into_iter().map(|(_, set, index)| (set, index)).collect()
+    fn parents(&self) -> &[ObjectKey] {
+        std::slice::from_ref(&self.gateway)
+    }
+
+    fn part(set: ObjectKey) -> IsGood {
+        IsGood { set }
+    }
+
+    fn object(part: &IsGood) -> &ObjectKey {
+        &part.set
+    }
+
+    fn exchange(&self, sum: &mut i32, old: Option<&bool>, new: Option<&bool>) {
+        *sum += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A listener goes through these steps: [`declared`] (what it says, and what of its own refuses it),
 //! [`judgement`] by the rule in [`claim`] (which of those that share a port stay), [`certificates`](crate::certificates),
-//! [`filters`] (what runs on every request) and the engine's reports ([`state`]), [`overlap`], and at last [`status`] and [`served`].
+//! [`filters`] (what runs on every request) and the engine's reports ([`state`]), [`overlap`], and at last [`status`], [`served`] and [`ports`].
 
 mod claim;
 mod decisions;
@@ -12,6 +12,8 @@ mod judgement;
 mod kinds;
 mod overlap;
 mod overlaps;
+mod ports;
+mod rivals;
 mod served;
 mod state;
 mod status;

@@ -7,7 +7,7 @@
 //!
 //! The scheme is the three-colour one of incremental systems: an input's change makes its readers *dirty*
 //! and everything above them *suspect*; a suspect asks those below it first, and is clean again if none of
-//! them changed.
+//! them changed. Where that would be thousands, a [`Dam`] holds the wave back.
 
 mod graph;
 
@@ -16,6 +16,9 @@ use std::cell::{Cell, RefCell};
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_store::ChangeSet;
 
 use crate::view::{Input, View};
 use graph::Graph;
@@ -29,24 +32,46 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Answers from the view alone.
     fn compute(&self, view: &View<'_>) -> Self::Value;
 
-    /// Whether [`Query::revise`] is worth asking. What such a query reads must follow from its inputs alone.
+    /// Whether waves stop at it until its answer is known to be another.
+    fn dam(&self) -> Option<Dam> {
+        None
+    }
+
+    /// Whether [`Query::revise`] is worth asking.
     const REVISES: bool = false;
 
-    /// Answers from the old answer, where nothing that was read has changed but the answers of these queries, which
-    /// it may read again. Must be what [`Query::compute`] would answer.
+    /// Answers from the old answer, where nothing that was read has changed but this. What it reads is added to what it
+    /// has read, until [`View::forget`]. Must be what [`Query::compute`] would answer.
     fn revise(&self, view: &View<'_>, old: &Self::Value, changed: &Changes) -> Option<Self::Value> {
         let _ = (view, old, changed);
         None
     }
 }
 
-/// Queries whose answers have changed.
-pub(crate) struct Changes(Vec<Arc<dyn Erased>>);
+/// A query that thousands feed and thousands read, and whose answer seldom changes: a wave through it would make all of
+/// them suspects at every change. Dams are asked before everything else and in this order, so each may read, by whatever
+/// way, only those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Dam {
+    /// The policies that are not in effect.
+    Policies,
+    /// The listeners of ListenerSets that lost.
+    Losses,
+    /// The names at which listeners overlap.
+    Overlaps,
+}
+
+/// What has changed of all that a query has read.
+pub(crate) struct Changes {
+    queries: Vec<Arc<dyn Erased>>,
+    /// Objects that may have come to or gone from the [`View::children`] that it has read.
+    pub(crate) moved: Vec<ObjectKey>,
+}
 
 impl Changes {
     /// The queries of one type; nothing if there are others.
     pub(crate) fn only<Q: Query>(&self) -> Option<Vec<&Q>> {
-        self.0.iter().map(|query| query.as_any().downcast_ref::<Q>()).collect()
+        self.queries.iter().map(|query| query.as_any().downcast_ref::<Q>()).collect()
     }
 }
 
@@ -56,6 +81,7 @@ type Value = Arc<dyn Any + Send + Sync>;
 trait Erased: Debug + Send + Sync {
     fn run(&self, view: &View<'_>) -> Value;
     fn revises(&self) -> bool;
+    fn as_dam(&self) -> Option<Dam>;
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
     fn same(&self, one: &Value, other: &Value) -> bool;
     fn as_any(&self) -> &(dyn Any + Send + Sync);
@@ -64,6 +90,10 @@ trait Erased: Debug + Send + Sync {
 impl<Q: Query> Erased for Q {
     fn run(&self, view: &View<'_>) -> Value {
         Arc::new(self.compute(view))
+    }
+
+    fn as_dam(&self) -> Option<Dam> {
+        self.dam()
     }
 
     fn revises(&self) -> bool {
@@ -98,6 +128,7 @@ pub(crate) struct Memo {
 }
 
 struct Reads {
+    reader: NodeId,
     frame: u64,
     nodes: Vec<NodeId>,
 }
@@ -136,9 +167,23 @@ impl Memo {
         self.graph.borrow_mut().unpin(node);
     }
 
-    /// Marks what the change of these inputs may have made stale; answers with the pinned queries among it.
-    pub(crate) fn invalidate(&self, changed: impl IntoIterator<Item = Input>) -> Vec<NodeId> {
-        self.graph.borrow_mut().invalidate(changed)
+    /// The query that runs now no longer reads this one.
+    pub(crate) fn forget<Q: Query>(&self, query: &Q) {
+        if let Some(reads) = self.reads.borrow().last() {
+            let mut graph = self.graph.borrow_mut();
+            let read = graph.query_node(query);
+            graph.leave(reads.reader, read);
+        }
+    }
+
+    /// Marks what changes of the store may have made stale; answers with the pinned queries among it.
+    pub(crate) fn invalidate(&self, view: &View<'_>, changes: &ChangeSet) -> Vec<NodeId> {
+        self.graph.borrow_mut().invalidate(changes);
+        let next_dam = || self.graph.borrow_mut().next_dam();
+        while let Some(dam) = next_dam() {
+            self.refresh(view, dam);
+        }
+        self.graph.borrow_mut().take_stale()
     }
 
     /// Forgets what no pinned query reads any longer.
@@ -171,30 +216,35 @@ impl Memo {
             return;
         }
         let Some(query) = self.graph.borrow().query(node) else { return };
+        self.runs.set(self.runs.get() + 1);
         if revises && self.revise(view, node, &query) {
             return;
         }
-        self.frames.set(self.frames.get() + 1);
-        self.runs.set(self.runs.get() + 1);
-        self.reads.borrow_mut().push(Reads { frame: self.frames.get(), nodes: Vec::new() });
-        let value = query.run(view);
-        let reads = self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes);
-        self.graph.borrow_mut().finish(node, value, Some(reads));
+        let (value, reads) = self.reading(node, || query.run(view));
+        let mut graph = self.graph.borrow_mut();
+        graph.finish(node, value);
+        graph.replace_reads(node, reads);
     }
 
-    /// Answers a query from its old answer, where that can be done. What it has read stays what it was.
+    /// Answers a query from its old answer, where that can be done.
     fn revise(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn Erased>) -> bool {
-        let (Some(old), Some(changed)) = (self.graph.borrow().value(node), self.graph.borrow().changed(node))
-        else {
+        let Some(old) = self.graph.borrow().value(node) else { return false };
+        let Some(changed) = self.graph.borrow_mut().take_changes(node) else { return false };
+        let (Some(value), reads) = self.reading(node, || query.rerun(view, &old, &changed)) else {
             return false;
         };
-        self.reads.borrow_mut().push(Reads { frame: 0, nodes: Vec::new() });
-        let value = query.rerun(view, &old, &Changes(changed));
-        self.reads.borrow_mut().pop();
-        let Some(value) = value else { return false };
-        self.runs.set(self.runs.get() + 1);
-        self.graph.borrow_mut().finish(node, value, None);
+        let mut graph = self.graph.borrow_mut();
+        graph.finish(node, value);
+        graph.add_reads(node, reads);
         true
+    }
+
+    /// What a run of a query comes to, and what it has read.
+    fn reading<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
+        self.frames.set(self.frames.get() + 1);
+        self.reads.borrow_mut().push(Reads { reader, frame: self.frames.get(), nodes: Vec::new() });
+        let value = run();
+        (value, self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes))
     }
 }
 
@@ -202,8 +252,8 @@ impl Memo {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use portcullis_api::{Kind, ObjectKey, admit};
-    use portcullis_store::{Bucket, Change, ChangeSet, Store};
+    use portcullis_api::{Kind, admit};
+    use portcullis_store::{Bucket, Change, Store};
 
     use super::*;
     use crate::engine::Engine;
@@ -257,9 +307,8 @@ mod tests {
     }
 
     /// A query's answer after changes, and how many queries ran for it.
-    fn ask<Q: Query>(memo: &Memo, store: &Store, query: &Q, changes: ChangeSet) -> (Arc<Q::Value>, u64) {
-        let objects = changes.objects.into_iter().map(Input::Object);
-        memo.invalidate(objects.chain(changes.buckets.into_iter().map(Input::Bucket)));
+    fn ask<Q: Query>(memo: &Memo, store: &Store, query: &Q, changes: &ChangeSet) -> (Arc<Q::Value>, u64) {
+        memo.invalidate(&View::new(store, &Engine::native_from_files(), memo), changes);
         let before = memo.runs();
         let answer = memo.get(&View::new(store, &Engine::native_from_files(), memo), query);
         memo.collect();
@@ -276,23 +325,23 @@ mod tests {
         let (memo, mut store) = (Memo::default(), Store::new());
         memo.pin(&Sum);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
-        assert_eq!(*ask(&memo, &store, &Sum, changes).0, 3);
+        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 3);
         let summed = SUMMED.load(Ordering::Relaxed);
 
         let changes = store.apply([put("b", 2, "another")]);
         assert_eq!(
-            ask(&memo, &store, &Sum, changes),
+            ask(&memo, &store, &Sum, &changes),
             (Arc::new(3), 1),
             "the changed object alone was read again"
         );
         assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal answer stops the wave");
 
         let changes = store.apply([put("b", 5, "")]);
-        assert_eq!(*ask(&memo, &store, &Sum, changes).0, 6);
+        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 6);
         let nodes = memo.graph.borrow().len();
         let changes = store.apply([Change::Remove(namespace("b"))]);
         assert!(changes.buckets.contains(&Bucket::all(Kind::Namespace)));
-        assert_eq!(*ask(&memo, &store, &Sum, changes).0, 1);
+        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 1);
         assert_eq!(
             memo.graph.borrow().len(),
             nodes - 2,
@@ -307,8 +356,8 @@ mod tests {
         let guarded = Guarded(namespace("a"), namespace("b"));
         memo.pin(&guarded);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
-        assert_eq!(ask(&memo, &store, &guarded, changes), (Arc::new(Some(2)), 2));
+        assert_eq!(ask(&memo, &store, &guarded, &changes), (Arc::new(Some(2)), 2));
         let changes = store.apply([put("a", 2, ""), put("b", 3, "")]);
-        assert_eq!(ask(&memo, &store, &guarded, changes), (Arc::new(None), 1));
+        assert_eq!(ask(&memo, &store, &guarded, &changes), (Arc::new(None), 1));
     }
 }

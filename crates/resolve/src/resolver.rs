@@ -23,7 +23,7 @@ use crate::memo::{Memo, NodeId};
 use crate::outcome::{Outcome, Status};
 use crate::refused::RefusedOutcome;
 use crate::routes::{RouteClusters, RouteOutcome};
-use crate::view::{Input, View};
+use crate::view::View;
 use backends::Backends;
 
 /// What a store's objects come to.
@@ -159,10 +159,7 @@ impl Resolver {
     ///
     /// `changes` must be all that [`Store::apply`] has told since the last call, merged.
     pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
-        let objects = changes.objects.iter().cloned().map(Input::Object);
-        let buckets = changes.buckets.iter().cloned().map(Input::Bucket);
-        let reports = changes.reports.iter().cloned().map(Input::Report);
-        let mut stale = self.memo.invalidate(objects.chain(buckets).chain(reports));
+        let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
         let refusals = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(key) => Some(key),

@@ -33,6 +33,8 @@ pub(crate) enum Input {
     Object(ObjectKey),
     /// The members of a bucket.
     Bucket(Bucket),
+    /// What attaches to an object, for a query that is told who came or went ([`Changes`](crate::memo::Changes)).
+    Children(Bucket),
     /// What an engine said, or that it said nothing.
     Report(ReportKey),
 }
@@ -115,6 +117,26 @@ impl<'a> View<'a> {
     /// The objects of a kind that attach to an object.
     pub(crate) fn attached(&self, kind: Kind, parent: &ObjectKey) -> Vec<ObjectKey> {
         self.bucket(Bucket::attached(kind, parent.clone()))
+    }
+
+    /// The objects of some kinds that attach to an object, for a query that revises.
+    pub(crate) fn children(&self, kinds: &[Kind], parent: &ObjectKey) -> Vec<&'a ObjectKey> {
+        let mut children = Vec::new();
+        for bucket in kinds.iter().map(|kind| Bucket::attached(*kind, parent.clone())) {
+            children.extend(self.store.keys(&bucket));
+            self.memo.note_input(Input::Children(bucket));
+        }
+        children
+    }
+
+    /// Whether an object is among the [`View::children`] of another.
+    pub(crate) fn is_child(&self, child: &ObjectKey, parent: &ObjectKey) -> bool {
+        self.store.contains(&Bucket::attached(child.kind, parent.clone()), child)
+    }
+
+    /// The query that revises now no longer reads this one.
+    pub(crate) fn forget<Q: Query>(&self, query: &Q) {
+        self.memo.forget(query);
     }
 
     /// The objects of a kind that refer to an object otherwise.

@@ -151,8 +151,9 @@ fn port(routes: Vec<Arc<Route>>) -> Port {
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),
-            routes,
-            grpc_routes: vec![],
-        })],
+            routes: routes.into(),
+            grpc_routes: Default::default(),
+        })]
+        .into(),
     }
 }

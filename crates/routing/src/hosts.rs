@@ -4,7 +4,8 @@ use portcullis_model::{HostPattern, Hostname};
 
 use crate::authority::is_ip_literal;
 use crate::depths::Depths;
-use crate::keyed::{Key, Keyed, KeyedMap};
+use crate::key::Key;
+use crate::keyed::{Keyed, KeyedMap};
 
 /// Values by host pattern, found by a hash probe for the host and one for each of its suffixes.
 pub(crate) struct HostMap<V> {
@@ -21,6 +22,8 @@ struct Named<V> {
 }
 
 impl<V> Keyed for Named<V> {
+    type Key = [u8];
+
     fn key(&self) -> &[u8] {
         &self.name
     }
@@ -63,6 +66,23 @@ impl<V: Clone> HostMap<V> {
         let wild = name.filter(|_| !self.suffixes.is_empty());
         let suffixes = wild.into_iter().flat_map(|name| self.suffixes_of(name));
         exact.into_iter().chain(suffixes).map(|named| &named.value).chain(&self.any)
+    }
+
+    /// The first thing that is found in the values of [`HostMap::matching`]. Requests go this way, which costs less.
+    #[inline]
+    pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t V) -> Option<F>) -> Option<F> {
+        let has_names = !self.exact.is_empty() || !self.suffixes.is_empty();
+        if has_names && !is_ip_literal(host) {
+            if let Some(found) = self.exact.get(host).and_then(|named| find(&named.value)) {
+                return Some(found);
+            }
+            if !self.suffixes.is_empty()
+                && let Some(found) = self.suffixes_of(host).find_map(|named| find(&named.value))
+            {
+                return Some(found);
+            }
+        }
+        self.any.as_ref().and_then(find)
     }
 
     fn suffixes_of<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t Named<V>> + use<'t, 'h, V> {
@@ -139,7 +159,11 @@ mod tests {
     }
 
     fn found(map: &HostMap<String>, host: &str) -> Vec<String> {
-        map.matching(host).cloned().collect()
+        let all: Vec<String> = map.matching(host).cloned().collect();
+        for passed in 0..=all.len() {
+            assert_eq!(map.find(host, |one| (!all[..passed].contains(one)).then_some(one)), all.get(passed));
+        }
+        all
     }
 
     /// Gateway.spec.listeners: exact, then wildcards by labels, then none.

@@ -1,5 +1,7 @@
 //! Maps of values that hold their own keys, whose successors cost what changed.
 
+use std::hash::Hash;
+
 use smallvec::SmallVec;
 
 use crate::sharded::Shards;
@@ -7,12 +9,11 @@ use crate::sharded::Shards;
 /// Values up to which looking at each is faster than hashing.
 const FEW: usize = 8;
 
-/// A key's bytes. Short ones lie beside their value, so that comparing them costs no further access to memory.
-pub(crate) type Key = SmallVec<[u8; 24]>;
-
 /// A value that holds its own key.
 pub(crate) trait Keyed {
-    fn key(&self) -> &[u8];
+    type Key: Hash + Eq + ?Sized;
+
+    fn key(&self) -> &Self::Key;
 }
 
 /// A map of values by their keys. Most hosts have a handful of rules, some have ten thousand.
@@ -36,7 +37,7 @@ impl<V: Clone> Clone for KeyedMap<V> {
     }
 }
 
-impl<V: Keyed + Clone> KeyedMap<V> {
+impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             KeyedMap::Few(values) => values.is_empty(),
@@ -108,6 +109,8 @@ mod tests {
     use super::*;
 
     impl Keyed for (String, usize) {
+        type Key = [u8];
+
         fn key(&self) -> &[u8] {
             self.0.as_bytes()
         }

@@ -6,7 +6,8 @@ use portcullis_model::Route;
 use smallvec::SmallVec;
 
 use crate::candidate::Candidate;
-use crate::keyed::{Key, Keyed, KeyedMap};
+use crate::key::Key;
+use crate::keyed::{Keyed, KeyedMap};
 use crate::{HeaderSource, Request};
 
 /// The matches that ask for one path, or one name, in the order of precedence.
@@ -16,6 +17,8 @@ pub(crate) struct Leaf<T> {
 }
 
 impl<T> Keyed for Leaf<T> {
+    type Key = [u8];
+
     fn key(&self) -> &[u8] {
         &self.path
     }
@@ -23,7 +26,12 @@ impl<T> Keyed for Leaf<T> {
 
 impl<T> Clone for Leaf<T> {
     fn clone(&self) -> Self {
-        Leaf { path: self.path.clone(), candidates: self.candidates.clone() }
+        // Nearly all have one, for which the general way costs several times as much.
+        let candidates = match self.candidates.as_slice() {
+            [only] => SmallVec::from_buf([only.clone()]),
+            _ => self.candidates.clone(),
+        };
+        Leaf { path: self.path.clone(), candidates }
     }
 }
 

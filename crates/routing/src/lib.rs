@@ -11,10 +11,12 @@
 #![forbid(unsafe_code)]
 
 mod authority;
+mod by_listener;
 mod calls;
 mod candidate;
 mod depths;
 mod hosts;
+mod key;
 mod keyed;
 mod l4;
 mod leaf;
@@ -32,9 +34,11 @@ mod request;
 mod shadow;
 mod sharded;
 mod table;
+mod takers;
 mod trace;
 
 pub use authority::{Authority, AuthorityError};
+pub use by_listener::ByListener;
 pub use candidate::Entry;
 pub use l4::{L4Entry, L4Table};
 pub use listener::{ListenerTable, Matched};

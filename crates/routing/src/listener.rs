@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, Listener, Route, Rule};
+use portcullis_model::{Difference, HostPattern, Listener, Route, Rule};
 
 use crate::calls::CallTable;
 use crate::candidate::{Candidate, Entry};
@@ -88,14 +88,14 @@ impl<T> ListenerTable<T> {
             return ListenerTable::build(listener, compile);
         }
         let mut hosts = self.hosts.clone();
-        let (gone, new) = difference(&old.routes, &listener.routes);
-        gone.into_iter().for_each(|route| hosts.remove(route));
+        let Difference { gone, new } = listener.routes.since(&old.routes);
+        gone.iter().for_each(|route| hosts.remove(route));
         let order = listener.route_order;
-        new.into_iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
+        new.iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
         let mut calls = self.calls.clone();
-        let (gone, new) = difference(&old.grpc_routes, &listener.grpc_routes);
-        gone.into_iter().for_each(|route| calls.remove(route));
-        new.into_iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
+        let Difference { gone, new } = listener.grpc_routes.since(&old.grpc_routes);
+        gone.iter().for_each(|route| calls.remove(route));
+        new.iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
         ListenerTable { listener: Arc::clone(listener), hosts, calls }
     }
 
@@ -151,28 +151,9 @@ fn first<'t, P: Table, H: HeaderSource + ?Sized>(
     tables: &'t Hosted<P>,
     request: &Request<'_, H>,
 ) -> Option<Matched<'t, P::Compiled>> {
-    tables.matching(request.host).find_map(|table| {
+    tables.find(request.host, |table| {
         table.find(request).map(|candidate| Matched { hostname: table.hostname(), candidate })
     })
-}
-
-type Routes<'r> = Vec<&'r Arc<Route>>;
-
-/// What only the old and only the new list has, by identity. Costs a comparison a route where most are at
-/// their old place.
-fn difference<'r>(old: &'r [Arc<Route>], new: &'r [Arc<Route>]) -> (Routes<'r>, Routes<'r>) {
-    let same = |pair: &(&Arc<Route>, &Arc<Route>)| Arc::ptr_eq(pair.0, pair.1);
-    let head = old.iter().zip(new).take_while(same).count();
-    let (old, new) = (old.get(head..).unwrap_or_default(), new.get(head..).unwrap_or_default());
-    let tail = old.iter().rev().zip(new.iter().rev()).take_while(same).count();
-    let (old, new) = (old.get(..old.len() - tail), new.get(..new.len() - tail));
-    let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
-    let only = |list: &'r [Arc<Route>], other: &'r [Arc<Route>]| {
-        let others: hashbrown::HashSet<_, foldhash::fast::RandomState> =
-            other.iter().map(Arc::as_ptr).collect();
-        list.iter().filter(|route| !others.contains(&Arc::as_ptr(route))).collect()
-    };
-    (only(old, new), only(new, old))
 }
 
 #[cfg(test)]
@@ -198,8 +179,8 @@ mod tests {
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),
-            routes,
-            grpc_routes: vec![],
+            routes: routes.into(),
+            grpc_routes: Default::default(),
         })
     }
 

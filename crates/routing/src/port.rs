@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use portcullis_model::{HostPattern, Listener, ListenerProtocol, Port, Route, Rule};
 
-use crate::ListenerTable;
 use crate::hosts::HostMap;
 use crate::listener::Compile;
+use crate::takers::Takers;
+use crate::{ByListener, ListenerTable};
 
 /// Whether a connection is in clear or over TLS. Listeners of the two on one port do not compete for hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,11 +38,19 @@ pub struct Misdirected;
 
 /// The listeners of one port with their rules. `T` is what the engine compiles a rule to.
 pub struct PortTable<T> {
-    listeners: Vec<Arc<ListenerTable<T>>>,
-    http: HostMap<Arc<ListenerTable<T>>>,
-    https: HostMap<Arc<ListenerTable<T>>>,
-    /// Those that take TLS connections, HTTP inside or not.
-    server_names: HostMap<Arc<ListenerTable<T>>>,
+    port: Port,
+    tables: ByListener<Arc<ListenerTable<T>>>,
+    hosts: HostMap<Takers<T>>,
+    /// Two listeners want the same place. Resolution makes no such port, but a proxy that is sent its listeners one by
+    /// one may have it for a moment.
+    contested: bool,
+}
+
+impl<T> Default for PortTable<T> {
+    fn default() -> Self {
+        let (tables, hosts) = (ByListener::default(), HostMap::default());
+        PortTable { port: Port::default(), tables, hosts, contested: false }
+    }
 }
 
 impl<T> PortTable<T> {
@@ -50,7 +59,7 @@ impl<T> PortTable<T> {
     /// `compile` makes of a rule, as a listener has it, what the engine needs to serve it, once per listener.
     #[must_use]
     pub fn build(port: &Port, compile: impl Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T) -> PortTable<T> {
-        PortTable::assemble(port, |_, listener| Arc::new(ListenerTable::build(listener, &compile)))
+        PortTable::default().update(port, compile)
     }
 
     /// The table of a port's next version. What did not change (the same allocations) is shared with this one,
@@ -63,61 +72,56 @@ impl<T> PortTable<T> {
         compile: impl Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T,
     ) -> PortTable<T> {
         let compile: Compile<'_, T> = &compile;
-        let by_id = self.listeners.iter().map(|table| (&table.listener().id, table));
-        let by_id: hashbrown::HashMap<_, _, foldhash::fast::RandomState> = by_id.collect();
-        PortTable::assemble(port, |index, listener| {
-            let same = self.listeners.get(index).filter(|table| table.listener().id == listener.id);
-            match same.or_else(|| by_id.get(&listener.id).copied()) {
-                Some(table) if Arc::ptr_eq(table.listener(), listener) => Arc::clone(table),
+        let (tables, hosts) = (self.tables.clone(), self.hosts.clone());
+        let mut next = PortTable { port: port.clone(), tables, hosts, contested: self.contested };
+        let changes = port.since(&self.port);
+        changes.iter().filter_map(|change| change.old.as_ref()).for_each(|old| next.leave(old));
+        for change in &changes {
+            let Some(id) = change.id() else { continue };
+            let table = change.new.as_ref().map(|listener| match self.tables.get(id) {
                 Some(table) => Arc::new(table.update(listener, compile)),
                 None => Arc::new(ListenerTable::build(listener, compile)),
-            }
-        })
+            });
+            table.iter().for_each(|table| next.enter(table));
+            next.tables.set(id, table);
+        }
+        if next.contested {
+            (next.hosts, next.contested) = (HostMap::default(), false);
+            let in_order: Vec<_> = next.listeners().into_iter().cloned().collect();
+            in_order.iter().for_each(|table| next.enter(table));
+        }
+        next
     }
 
-    fn assemble(
-        port: &Port,
-        table_of: impl Fn(usize, &Arc<Listener>) -> Arc<ListenerTable<T>>,
-    ) -> PortTable<T> {
-        let listeners = port.listeners.iter().enumerate().map(|(index, listener)| table_of(index, listener));
-        let mut port = PortTable {
-            listeners: listeners.collect(),
-            http: HostMap::default(),
-            https: HostMap::default(),
-            server_names: HostMap::default(),
-        };
-        for table in &port.listeners {
-            let Listener { hostname, protocol, .. } = &**table.listener();
-            let insert = |names: &mut HostMap<Arc<ListenerTable<T>>>| {
-                // The first of two equals stays, though a model has none.
-                names.get_or_insert_with(hostname, || Arc::clone(table));
-            };
-            match protocol {
-                ListenerProtocol::Http => insert(&mut port.http),
-                ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => {
-                    insert(&mut port.https);
-                    insert(&mut port.server_names);
-                }
-                ListenerProtocol::TlsTerminate(..) | ListenerProtocol::TlsPassthrough(_) => {
-                    insert(&mut port.server_names);
-                }
-                ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => {}
-            }
+    /// The first of two that want a place stays.
+    fn enter(&mut self, table: &Arc<ListenerTable<T>>) {
+        let Listener { hostname, protocol, .. } = &**table.listener();
+        let Some(takers) = self.hosts.get_or_insert_with(hostname, Takers::nobody) else { return };
+        for place in takers.places(protocol) {
+            self.contested |= place.is_some();
+            place.get_or_insert_with(|| Arc::clone(table));
         }
-        port
+    }
+
+    fn leave(&mut self, listener: &Listener) {
+        let Some(takers) = self.hosts.get_mut(&listener.hostname) else { return };
+        takers.places(&listener.protocol).for_each(|place| *place = None);
+        if takers.is_nobody() {
+            self.hosts.remove(&listener.hostname);
+        }
     }
 
     /// All listeners, in the model's order.
     #[must_use]
-    pub fn listeners(&self) -> &[Arc<ListenerTable<T>>] {
-        &self.listeners
+    pub fn listeners(&self) -> Vec<&Arc<ListenerTable<T>>> {
+        self.port.listeners.iter().filter_map(|listener| self.tables.get(&listener.id)).collect()
     }
 
     /// The listener that takes requests for a canonical host: the most specific of its scheme, alone
     /// (GatewayHTTPListenerIsolation). None: the answer is 404.
     #[must_use]
     pub fn listener_for_host<'t>(&'t self, scheme: Scheme, host: &str) -> Option<&'t Arc<ListenerTable<T>>> {
-        self.listeners_for_host(scheme, host).next()
+        self.hosts.find(host, |takers| takers.of(scheme))
     }
 
     /// Every listener of a scheme whose hostname takes a canonical host, the most specific first.
@@ -126,17 +130,14 @@ impl<T> PortTable<T> {
         scheme: Scheme,
         host: &'h str,
     ) -> impl Iterator<Item = &'t Arc<ListenerTable<T>>> + use<'t, 'h, T> {
-        match scheme {
-            Scheme::Http => self.http.matching(host),
-            Scheme::Https => self.https.matching(host),
-        }
+        self.hosts.matching(host).filter_map(move |takers| takers.of(scheme))
     }
 
     /// The listener that a TLS connection is for, by the ClientHello's server name (in canonical form), whether HTTP is
     /// inside or not. A connection without one is for the listener without a hostname. None: the connection is closed.
     #[must_use]
     pub fn listener_for_sni<'t>(&'t self, server_name: Option<&str>) -> Option<&'t Arc<ListenerTable<T>>> {
-        self.server_names.matching(server_name.unwrap_or_default()).next()
+        self.hosts.find(server_name.unwrap_or_default(), |takers| takers.tls.as_ref())
     }
 
     /// The listener of a request over TLS, which must be that of its connection. Listeners below HTTP take no part. None: no listener takes the
@@ -156,7 +157,7 @@ impl<T> PortTable<T> {
     /// The hostnames of a scheme's listeners, in no particular order.
     pub fn hostnames(&self, scheme: Scheme) -> impl Iterator<Item = &HostPattern> {
         let of_scheme =
-            move |table: &&Arc<ListenerTable<T>>| Scheme::of(&table.listener().protocol) == Some(scheme);
-        self.listeners.iter().filter(of_scheme).map(|table| &table.listener().hostname)
+            self.port.listeners.iter().filter(move |one| Scheme::of(&one.protocol) == Some(scheme));
+        of_scheme.map(|listener| &listener.hostname)
     }
 }

@@ -1,6 +1,7 @@
 //! A hash map in shards that successive versions share.
 
 use std::hash::BuildHasher;
+use std::iter::repeat_n;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
@@ -8,29 +9,65 @@ use hashbrown::HashTable;
 
 use crate::keyed::Keyed;
 
-/// Mean number of values of a shard above which there are four times as many shards: copying one shard and the
-/// list of shards should cost alike small at 10,000 values.
+/// Shards in a row. A change copies one shard, its row and the list of rows.
+const ROW: usize = 16;
+/// Shards of which the heads stay in a processor's cache, so that a lookup does not wait for them.
+const CACHED: usize = 256;
+/// Mean number of values of a shard above which there are four times as many shards, until they are [`CACHED`].
+const SMALL_SHARD_VALUES: usize = 16;
+/// The same from then on: lookups count for more than changes.
 const SHARD_VALUES: usize = 64;
+
+type Shard<V> = Arc<HashTable<V>>;
 
 /// A map of values by their keys.
 pub(crate) struct Shards<V> {
     hasher: RandomState,
-    /// A power of two of them.
-    shards: Vec<Arc<HashTable<V>>>,
+    rows: Arc<[Arc<[Shard<V>]>]>,
+    /// Of shards: a power of four.
+    count: usize,
     len: usize,
 }
 
 impl<V> Clone for Shards<V> {
     fn clone(&self) -> Self {
-        Shards { hasher: self.hasher.clone(), shards: self.shards.clone(), len: self.len }
+        Shards { hasher: self.hasher.clone(), rows: Arc::clone(&self.rows), ..*self }
+    }
+}
+
+impl<V> Default for Shards<V> {
+    fn default() -> Self {
+        Shards::empty(1)
     }
 }
 
 impl<V: Keyed + Clone> FromIterator<V> for Shards<V> {
     fn from_iter<I: IntoIterator<Item = V>>(values: I) -> Self {
-        let mut shards = Shards { hasher: RandomState::default(), shards: vec![Arc::default()], len: 0 };
+        let mut shards = Shards::default();
         values.into_iter().for_each(|value| shards.insert(value));
         shards
+    }
+}
+
+impl<V> Shards<V> {
+    fn empty(count: usize) -> Self {
+        let row = repeat_n(Shard::default(), count.min(ROW)).collect();
+        Shards {
+            hasher: RandomState::default(),
+            rows: repeat_n(row, count.div_ceil(ROW)).collect(),
+            count,
+            len: 0,
+        }
+    }
+
+    fn shards(&self) -> impl Iterator<Item = &Shard<V>> {
+        self.rows.iter().flat_map(|row| row.iter())
+    }
+
+    /// The row and the place in it, by bits of the hash that neither choose a bucket in a shard nor are compared there.
+    fn shard_of(&self, hash: u64) -> (usize, usize) {
+        let shard = (hash >> 32) as usize & (self.count - 1);
+        (shard / ROW, shard % ROW)
     }
 }
 
@@ -39,29 +76,27 @@ impl<V: Keyed + Clone> Shards<V> {
         self.len
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&V> {
+    pub(crate) fn get(&self, key: &V::Key) -> Option<&V> {
         let hash = self.hasher.hash_one(key);
-        self.shards.get(self.shard_of(hash))?.find(hash, |value| value.key() == key)
+        let (row, place) = self.shard_of(hash);
+        self.rows.get(row)?.get(place)?.find(hash, |value| value.key() == key)
     }
 
-    pub(crate) fn get_mut(&mut self, key: &[u8]) -> Option<&mut V> {
+    pub(crate) fn get_mut(&mut self, key: &V::Key) -> Option<&mut V> {
         let hash = self.hasher.hash_one(key);
-        let shard = self.shard_of(hash);
-        Arc::make_mut(self.shards.get_mut(shard)?).find_mut(hash, |value| value.key() == key)
+        self.shard_mut(hash)?.find_mut(hash, |value| value.key() == key)
     }
 
     /// Inserts a value whose key is not there.
     pub(crate) fn insert(&mut self, value: V) {
         self.reshard_for(self.len + 1);
         self.place(value);
-        self.len += 1;
     }
 
-    pub(crate) fn remove(&mut self, key: &[u8]) {
+    pub(crate) fn remove(&mut self, key: &V::Key) {
         let hash = self.hasher.hash_one(key);
-        let shard = self.shard_of(hash);
-        let Some(table) = self.shards.get_mut(shard) else { return };
-        if let Ok(found) = Arc::make_mut(table).find_entry(hash, |value| value.key() == key) {
+        let Some(table) = self.shard_mut(hash) else { return };
+        if let Ok(found) = table.find_entry(hash, |value| value.key() == key) {
             found.remove();
             self.len -= 1;
             self.reshard_for(self.len);
@@ -69,31 +104,33 @@ impl<V: Keyed + Clone> Shards<V> {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &V> {
-        self.shards.iter().flat_map(|shard| shard.iter())
+        self.shards().flat_map(|shard| shard.iter())
     }
 
-    /// By bits of the hash that neither choose a bucket in a shard nor are compared there.
-    fn shard_of(&self, hash: u64) -> usize {
-        (hash >> 32) as usize & (self.shards.len() - 1)
+    fn shard_mut(&mut self, hash: u64) -> Option<&mut HashTable<V>> {
+        let (row, place) = self.shard_of(hash);
+        let row = Arc::make_mut(Arc::make_mut(&mut self.rows).get_mut(row)?);
+        row.get_mut(place).map(Arc::make_mut)
     }
 
     fn place(&mut self, value: V) {
-        let hash = self.hasher.hash_one(value.key());
-        let (shard, hasher) = (self.shard_of(hash), &self.hasher);
-        if let Some(table) = self.shards.get_mut(shard) {
-            Arc::make_mut(table).insert_unique(hash, value, |value| hasher.hash_one(value.key()));
+        let hasher = self.hasher.clone();
+        let hash = hasher.hash_one(value.key());
+        if let Some(table) = self.shard_mut(hash) {
+            table.insert_unique(hash, value, |value| hasher.hash_one(value.key()));
+            self.len += 1;
         }
     }
 
     fn reshard_for(&mut self, len: usize) {
-        let current = self.shards.len();
-        let wanted = match current {
-            _ if len > current * SHARD_VALUES => current * 4,
-            2.. if len < current * SHARD_VALUES / 16 => current / 4,
+        let most = |count| count * if count < CACHED { SMALL_SHARD_VALUES } else { SHARD_VALUES };
+        let wanted = match self.count {
+            count if len > most(count) => count * 4,
+            count if len < most(count / 4) / 4 => count / 4,
             _ => return,
         };
-        let old = std::mem::replace(&mut self.shards, vec![Arc::default(); wanted]);
-        old.iter().flat_map(|shard| shard.iter()).for_each(|value| self.place(value.clone()));
+        let old = std::mem::replace(self, Shards::empty(wanted));
+        old.iter().for_each(|value| self.place(value.clone()));
     }
 }
 
@@ -108,33 +145,33 @@ mod tests {
     #[test]
     fn shards_follow_the_number_of_values() {
         let mut shards = shards(5_000);
-        assert_eq!(shards.shards.len(), 256);
+        assert_eq!(shards.count, 256);
         (0..4_900).for_each(|number| shards.remove(number.to_string().as_bytes()));
-        assert_eq!((shards.len(), shards.shards.len()), (100, 16));
+        assert_eq!((shards.len(), shards.count), (100, 64));
     }
 
-    /// Four times as many above 64 values a shard, a quarter below 4: a value that comes and goes moves none.
+    /// Four times as many above a bound, and as before below a quarter of it: a value that comes and goes moves none.
     #[test]
     fn shards_are_made_and_dropped_at_their_bounds() {
         let mut map = shards(0);
         let mut grown = Vec::new();
-        for number in 0..1_200 {
-            let before = map.shards.len();
+        for number in 0..17_000 {
+            let before = map.count;
             map.insert((number.to_string(), number));
-            if map.shards.len() != before {
-                grown.push((map.len(), map.shards.len()));
+            if map.count != before {
+                grown.push((map.len(), map.count));
             }
         }
-        assert_eq!(grown, [(65, 4), (257, 16), (1_025, 64)]);
+        assert_eq!(grown, [(17, 4), (65, 16), (257, 64), (1_025, 256), (16_385, 1_024)]);
         let mut shrunk = Vec::new();
-        for number in 0..1_200 {
-            let before = map.shards.len();
+        for number in 0..17_000 {
+            let before = map.count;
             map.remove(number.to_string().as_bytes());
-            if map.shards.len() != before {
-                shrunk.push((map.len(), map.shards.len()));
+            if map.count != before {
+                shrunk.push((map.len(), map.count));
             }
         }
-        assert_eq!(shrunk, [(255, 16), (63, 4), (15, 1)]);
+        assert_eq!(shrunk, [(4_095, 256), (255, 64), (63, 16), (15, 4), (3, 1)]);
         assert_eq!(map.iter().count(), 0);
     }
 
@@ -142,7 +179,7 @@ mod tests {
     #[test]
     fn no_shard_has_much_more_than_its_part() {
         let shards = shards(10_000);
-        let most = shards.shards.iter().map(|shard| shard.len()).max();
+        let most = shards.shards().map(|shard| shard.len()).max();
         assert!(most.is_some_and(|most| (40..3 * SHARD_VALUES).contains(&most)), "{most:?}");
     }
 
@@ -151,7 +188,7 @@ mod tests {
         let map = shards(5_000);
         let mut changed = map.clone();
         changed.get_mut(b"17").unwrap().1 = 1;
-        let shared = map.shards.iter().zip(&changed.shards).filter(|(one, two)| Arc::ptr_eq(one, two));
-        assert_eq!(shared.count(), map.shards.len() - 1);
+        let shared = map.shards().zip(changed.shards()).filter(|(one, two)| Arc::ptr_eq(one, two));
+        assert_eq!(shared.count(), map.count - 1);
     }
 }

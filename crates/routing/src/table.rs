@@ -66,6 +66,11 @@ impl<P: Table> Hosted<P> {
         self.0.matching(host)
     }
 
+    /// The first thing that is found in those tables.
+    pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t Arc<P>) -> Option<F>) -> Option<F> {
+        self.0.find(host, find)
+    }
+
     /// Adds rules of a route, under each of its hostnames.
     pub(crate) fn insert(
         &mut self,

@@ -26,6 +26,8 @@ pub struct ChangeSet {
     pub objects: HashSet<ObjectKey, foldhash::fast::RandomState>,
     /// Buckets that an object entered or left.
     pub buckets: HashSet<Bucket, foldhash::fast::RandomState>,
+    /// Objects that attached to a parent or left it, each after that parent.
+    pub moved: HashSet<(ObjectKey, ObjectKey), foldhash::fast::RandomState>,
     /// Reports that are new, changed or retracted.
     pub reports: HashSet<ReportKey, foldhash::fast::RandomState>,
 }
@@ -40,6 +42,7 @@ impl ChangeSet {
     pub fn merge(&mut self, later: Self) {
         self.objects.extend(later.objects);
         self.buckets.extend(later.buckets);
+        self.moved.extend(later.moved);
         self.reports.extend(later.reports);
     }
 }

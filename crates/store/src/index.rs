@@ -19,6 +19,10 @@ impl Index {
         self.members.get(bucket).into_iter().flatten()
     }
 
+    pub(crate) fn contains(&self, bucket: &Bucket, key: &ObjectKey) -> bool {
+        self.members.get(bucket).is_some_and(|members| members.contains(key))
+    }
+
     pub(crate) fn len(&self, bucket: &Bucket) -> usize {
         self.members.get(bucket).map_or(0, BTreeSet::len)
     }

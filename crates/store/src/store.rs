@@ -1,5 +1,6 @@
 //! [`Store`].
 
+use crate::bucket::By;
 use crate::index::Index;
 use crate::{
     AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, PublishedAddress, Refusal, Report,
@@ -55,6 +56,11 @@ impl Store {
     /// The keys in a bucket, by namespace, then name.
     pub fn keys<'a>(&'a self, bucket: &Bucket) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
         self.index.members(bucket)
+    }
+
+    /// Whether a key is in a bucket.
+    pub fn contains(&self, bucket: &Bucket, key: &ObjectKey) -> bool {
+        self.index.contains(bucket, key)
     }
 
     /// How many objects a bucket has.
@@ -229,7 +235,12 @@ impl Store {
                 (old, new) => old.is_none() && new.is_none(),
             };
             if !same {
-                set.buckets.extend(self.index.replace(&key, old.as_ref(), new));
+                for bucket in self.index.replace(&key, old.as_ref(), new) {
+                    if let By::Parent(parent) = &bucket.by {
+                        set.moved.insert((parent.clone(), key.clone()));
+                    }
+                    set.buckets.insert(bucket);
+                }
                 set.objects.insert(key);
             }
         }

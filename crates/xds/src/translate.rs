@@ -92,7 +92,7 @@ impl Translator {
         let (settings, at) = (&self.settings, &self.settings.locality);
         let (mut bound, mut routed) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
-            let from = MadeFrom { listeners: port.listeners.clone(), others: Vec::new() };
+            let from = MadeFrom { listeners: port.listeners.iter().cloned().collect(), others: Vec::new() };
             let make = |_: &MadeFrom, upstreams: &Upstreams<'_>, _: &mut KnownHosts| {
                 listeners::resource(address, port, settings, upstreams)
             };

@@ -63,8 +63,8 @@ fn listener(
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes,
-        grpc_routes: Vec::new(),
+        routes: routes.into(),
+        grpc_routes: Default::default(),
     })
 }
 
@@ -102,9 +102,10 @@ fn model(listeners: Vec<Arc<Listener>>) -> Model {
     }
     for listener in listeners {
         let address = BindAddress::tcp(IpAddr::V4(Ipv4Addr::UNSPECIFIED), listener.port);
-        let port = model.ports.entry(address).or_insert_with(|| Arc::new(Port { listeners: vec![] }));
+        let port =
+            model.ports.entry(address).or_insert_with(|| Arc::new(Port { listeners: Default::default() }));
         let mut listeners = port.listeners.clone();
-        listeners.push(listener);
+        listeners.insert(listeners.len(), listener);
         *port = Arc::new(Port { listeners });
     }
     model
@@ -270,10 +271,11 @@ fn an_offset_moves_ports() {
 #[test]
 fn endpoints_that_are_meant_for_another_zone_are_told() {
     let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
-    let endpoints = Arc::make_mut(&mut model.endpoints).get_mut(&cluster("a").endpoints).unwrap();
-    let [first, second] = &mut Arc::make_mut(endpoints).endpoints[..] else { panic!("not two") };
+    let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
+    let [first, second] = &mut Arc::make_mut(&mut endpoints).endpoints[..] else { panic!("not two") };
     (first.state, second.state) = (EndpointState::Ready, EndpointState::Ready);
     (first.hints.zones, second.hints.zones) = (vec!["one".into()], vec!["two".into()]);
+    Arc::make_mut(&mut model.endpoints).insert(cluster("a").endpoints, endpoints);
     let used = |zone: Option<&str>| {
         let at = Locality { zone: zone.map(Into::into), node: None };
         let question = Question::new("GET", "http://a/", &[]).unwrap().at(at);
@@ -291,8 +293,9 @@ fn endpoints_that_are_meant_for_another_zone_are_told() {
 #[test]
 fn a_running_proxy_says_which_endpoints_it_shuts_out() {
     let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
-    let endpoints = Arc::make_mut(&mut model.endpoints).get_mut(&cluster("a").endpoints).unwrap();
-    Arc::make_mut(endpoints).endpoints[1].state = EndpointState::Ready;
+    let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
+    Arc::make_mut(&mut endpoints).endpoints[1].state = EndpointState::Ready;
+    Arc::make_mut(&mut model.endpoints).insert(cluster("a").endpoints, endpoints);
     let report = json!({"backends": [
         {"kind": "Service", "namespace": "other", "name": "a", "port": 80, "protocol": "TCP", "endpoints": [
             {"address": "10.0.0.1:8080", "state": "ready", "used": false, "ejectedForSeconds": 99},

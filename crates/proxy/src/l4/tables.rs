@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-use portcullis_model::{L4Route, Listener, ListenerId, ListenerProtocol, Port};
-use portcullis_routing::{L4Entry, L4Table};
+use portcullis_model::{L4Route, Listener, ListenerChange, ListenerId, ListenerProtocol};
+use portcullis_routing::{ByListener, L4Entry, L4Table, Scheme};
 
 use crate::tables::rule::Shares;
 
 /// The listeners of a port that are below HTTP.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct L4Port {
-    listeners: HashMap<ListenerId, Arc<L4Listener>, foldhash::fast::RandomState>,
-    /// The one that takes everything, where server names tell nothing apart.
-    everything: Option<Arc<L4Listener>>,
+    listeners: ByListener<Arc<L4Listener>>,
+    /// The one that takes everything, where server names tell nothing apart. Should there be two for a moment, the one
+    /// that stays must not be lost.
+    everything: Vec<Arc<L4Listener>>,
 }
 
 /// A listener with its routes.
@@ -23,38 +23,38 @@ pub(crate) struct L4Listener {
 }
 
 impl L4Port {
-    /// The listeners of a port; routes that did not change are shared with the port's last version.
-    pub(crate) fn build(
-        port: &Port,
-        before: Option<&L4Port>,
+    /// The next version; listeners and routes that did not change are shared with this one.
+    pub(crate) fn update(
+        &self,
+        changes: &[ListenerChange],
         compile: impl Fn(&Listener, &Arc<L4Route>) -> Shares,
     ) -> L4Port {
-        let mut built = L4Port::default();
-        for listener in &port.listeners {
-            let routes = match &listener.protocol {
-                ListenerProtocol::Http | ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => continue,
-                below => below.l4_routes(),
-            };
-            let known = before.and_then(|before| before.listeners.get(&listener.id));
-            let known =
-                known.filter(|known| known.listener.client_certificate == listener.client_certificate);
-            let routes =
-                L4Table::build(routes, known.map(|known| &known.routes), |route| compile(listener, route));
-            let served = Arc::new(L4Listener { listener: Arc::clone(listener), routes });
-            match listener.protocol {
-                ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => {
-                    built.everything = Some(Arc::clone(&served));
-                }
-                _ => {}
+        let mut next = self.clone();
+        for change in changes {
+            let Some(id) = change.id() else { continue };
+            let below = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
+            let served = below.map(|listener| {
+                let known = self.listeners.get(id);
+                let known =
+                    known.filter(|known| known.listener.client_certificate == listener.client_certificate);
+                let (routes, known) = (listener.protocol.l4_routes(), known.map(|known| &known.routes));
+                let routes = L4Table::build(routes, known, |route| compile(listener, route));
+                Arc::new(L4Listener { listener: Arc::clone(listener), routes })
+            });
+            next.everything.retain(|other| other.listener.id != *id);
+            if below.is_some_and(|new| {
+                matches!(new.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
+            }) {
+                next.everything.extend(served.clone());
             }
-            built.listeners.insert(listener.id.clone(), served);
+            next.listeners.set(id, served);
         }
-        built
+        next
     }
 
     /// Whether some listener ends TLS or passes it through.
     pub(crate) fn takes_tls(&self) -> bool {
-        self.everything.is_none() && !self.listeners.is_empty()
+        self.everything.is_empty() && !self.listeners.is_empty()
     }
 
     /// The listener of this name; none if it takes requests.
@@ -64,7 +64,7 @@ impl L4Port {
 
     /// The listener that takes whatever comes.
     pub(crate) fn everything(&self) -> Option<&Arc<L4Listener>> {
-        self.everything.as_ref()
+        self.everything.last()
     }
 }
 

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use portcullis_model::{Listener, Locality, Model, Port, Route, Rule};
+use portcullis_model::{Listener, Locality, Model, Port, Route, Rule, Transport};
 use portcullis_routing::{PortTable, Scheme};
 
 use super::clusters::Clusters;
 use super::rule::Shares;
-use super::{CompiledRule, Config, Preroutings, ServedPort};
-use crate::l4::L4Port;
+use super::samples::samples;
+use super::{CompiledRule, Config, ServedPort};
 use crate::options::ProxyOptions;
 use crate::telemetry::{PortLogs, Sinks};
-use crate::tls::Sessions;
 use crate::upstream::{Cluster, EndpointSets, Identity};
 
-type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
+/// Addresses that serve the same port share its table.
+type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
 
 /// What is kept between configurations.
 pub(crate) struct Builder {
@@ -24,7 +24,6 @@ pub(crate) struct Builder {
     model: Arc<Model>,
     config: Arc<Config>,
     clusters: Clusters,
-    sessions: Sessions,
 }
 
 impl Builder {
@@ -35,39 +34,23 @@ impl Builder {
             model: Arc::default(),
             config: Arc::default(),
             clusters: Clusters::new(endpoints, options.locality.clone()),
-            sessions: Sessions::new(options.port_offset),
         }
     }
 
     /// The next configuration. Endpoints take effect at once: a new backend has them before a rule leads to it.
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
-        let mut tables: Map<*const Port, Arc<PortTable<CompiledRule>>> = Map::default();
-        let mut config = Config { ports: Map::default(), sinks: Sinks::of(&model, &self.clusters) };
+        let (mut config, mut tables) = (Config::default(), Tables::default());
         for (address, port) in &model.ports {
-            let before = self.config.ports.get(address);
-            if let (Some(served), Some(old)) = (before, self.model.ports.get(address))
-                && Arc::ptr_eq(port, old)
-            {
-                config.ports.insert(*address, Arc::clone(served));
-                continue;
-            }
-            let table = tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(self.table(port, before)));
-            let served = ServedPort {
-                table: Arc::clone(table),
-                logs: PortLogs::of(port, &self.clusters),
-                preroutings: Preroutings::compile(port, &self.clusters),
-                tls: self.sessions.port(*address, port, before.map(|served| &served.tls)),
-                l4: L4Port::build(port, before.map(|served| &served.l4), |listener, route| {
-                    let identity = listener.client_certificate.as_ref().map(Identity::new);
-                    Shares::compile(&route.backends, &self.clusters, identity.as_ref(), self.workers)
-                }),
-                quic: port.speaks_quic(),
-                clear: port.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),
+            let transport = address.transport;
+            let served = match self.model.ports.get(address).zip(self.config.ports.get(address)) {
+                Some((old, before)) if Arc::ptr_eq(port, old) => Arc::clone(before),
+                Some((old, before)) => self.port(port, transport, (old, before), &mut tables),
+                None => self.port(port, transport, (&Port::default(), &ServedPort::default()), &mut tables),
             };
-            config.ports.insert(*address, Arc::new(served));
+            config.ports.insert(*address, served);
         }
-        self.sessions.retain(|address| model.ports.contains_key(address));
+        config.sinks = Sinks::of(config.samples(&model), &self.clusters);
         self.model = model;
         self.config = Arc::new(config);
         Arc::clone(&self.config)
@@ -83,14 +66,34 @@ impl Builder {
         self.clusters.take_settled()
     }
 
-    fn table(&self, port: &Port, before: Option<&Arc<ServedPort>>) -> PortTable<CompiledRule> {
+    /// What serves a port, made of what has served its last version.
+    fn port(
+        &self,
+        port: &Arc<Port>,
+        transport: Transport,
+        (old, before): (&Port, &ServedPort),
+        tables: &mut Tables,
+    ) -> Arc<ServedPort> {
         let compile = |listener: &Listener, _: &Arc<Route>, rule: &Arc<Rule>| {
             CompiledRule::compile(listener, rule, &self.clusters, self.port_offset, self.workers)
         };
-        match before {
-            Some(served) => served.table.update(port, compile),
-            None => PortTable::build(port, compile),
-        }
+        let table =
+            tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(before.table.update(port, compile)));
+        let changes = port.since(old);
+        let samples = samples(port, &before.samples, &changes);
+        Arc::new(ServedPort {
+            table: Arc::clone(table),
+            logs: PortLogs::of(&samples, &self.clusters),
+            preroutings: before.preroutings.update(&changes, &self.clusters),
+            tls: before.tls.update(&changes, transport, self.port_offset),
+            l4: before.l4.update(&changes, |listener, route| {
+                let identity = listener.client_certificate.as_ref().map(Identity::new);
+                Shares::compile(&route.backends, &self.clusters, identity.as_ref(), self.workers)
+            }),
+            quic: samples.speaks_quic(),
+            clear: samples.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),
+            samples,
+        })
     }
 
     /// Forgets clusters that no rule leads to any more; called once the configuration before is out of use.

@@ -1,9 +1,7 @@
 //! What runs on every request of a listener before a rule is looked for.
 
-use std::sync::Arc;
-
-use hashbrown::HashMap;
-use portcullis_model::{Listener, ListenerFilters, Port};
+use portcullis_model::{Listener, ListenerChange, ListenerFilters};
+use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
 use super::rule::{CompiledAsk, Refusal};
@@ -20,42 +18,30 @@ pub(crate) enum Prerouting {
 }
 
 /// Those of a port's listeners that have some.
-#[derive(Debug, Default)]
-pub(crate) struct Preroutings {
-    /// By the listener's allocation, which the routing table has too.
-    by_listener: HashMap<usize, Held, foldhash::fast::RandomState>,
-}
-
-#[derive(Debug)]
-struct Held {
-    prerouting: Prerouting,
-    /// Keeps the allocation from being another listener's.
-    _listener: Arc<Listener>,
-}
+#[derive(Default)]
+pub(crate) struct Preroutings(ByListener<Prerouting>);
 
 impl Preroutings {
-    pub(super) fn compile(port: &Port, clusters: &Clusters) -> Preroutings {
-        let filtered = port.listeners.iter().filter(|listener| !listener.filters.is_empty());
-        let by_listener = filtered.map(|listener| {
-            let prerouting = Prerouting::compile(listener, clusters);
-            (place(listener), Held { prerouting, _listener: Arc::clone(listener) })
-        });
-        Preroutings { by_listener: by_listener.collect() }
+    /// The next version.
+    pub(super) fn update(&self, changes: &[ListenerChange], clusters: &Clusters) -> Preroutings {
+        let mut next = self.0.clone();
+        for change in changes {
+            let Some(id) = change.id() else { continue };
+            let filtered = change.new.as_ref().filter(|listener| !listener.filters.is_empty());
+            next.set(id, filtered.map(|listener| Prerouting::compile(listener, clusters)));
+        }
+        Preroutings(next)
     }
 
     /// Whether no listener of the port has any.
     pub(crate) fn is_empty(&self) -> bool {
-        self.by_listener.is_empty()
+        self.0.is_empty()
     }
 
     /// Those of a listener, if it has any.
-    pub(crate) fn of(&self, listener: &Arc<Listener>) -> Option<&Prerouting> {
-        self.by_listener.get(&place(listener)).map(|held| &held.prerouting)
+    pub(crate) fn of(&self, listener: &Listener) -> Option<&Prerouting> {
+        self.0.get(&listener.id)
     }
-}
-
-fn place(listener: &Arc<Listener>) -> usize {
-    Arc::as_ptr(listener).addr()
 }
 
 impl Prerouting {

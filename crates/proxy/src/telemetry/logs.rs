@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use portcullis_model::{AccessLog, Listener, Model};
+use portcullis_model::{AccessLog, Listener};
 
 pub(crate) use seen::{PortLogs, Seen};
 pub(super) use values::{HOSTNAME, Values};
@@ -29,11 +29,10 @@ pub(crate) struct Logs {
 }
 
 impl Logs {
-    /// Has the files of a model open, and closes others. One that cannot be opened is told, and tried again with the next
+    /// Has the files of listeners open, and closes others. One that cannot be opened is told, and tried again with the next
     /// model.
-    pub(crate) fn open(&self, model: &Model) {
+    pub(crate) fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
         let before = self.files.load();
-        let listeners = model.ports.values().flat_map(|port| &port.listeners);
         let mut files = HashMap::new();
         for path in listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files) {
             if files.contains_key(path) {

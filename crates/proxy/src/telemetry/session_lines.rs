@@ -72,8 +72,8 @@ mod tests {
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),
-            routes: Vec::new(),
-            grpc_routes: Vec::new(),
+            routes: Default::default(),
+            grpc_routes: Default::default(),
         };
         let mut record = SessionRecord::new(Session::Tls, ([192, 0, 2, 1], 5000).into(), Arc::new(listener));
         record.server_name = Some("a\u{1b}\n\"b".into());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portcullis_model::{Exposition, Listener, LogService, LogServiceKind, MetricSink, Model};
+use portcullis_model::{Exposition, Listener, LogService, LogServiceKind, MetricSink};
 
 use super::otlp::{Collector, Signal};
 use crate::tables::Clusters;
@@ -17,8 +17,8 @@ pub(crate) struct Sinks {
 }
 
 impl Sinks {
-    pub(crate) fn of(model: &Model, clusters: &Clusters) -> Sinks {
-        let mut listeners = model.ports.values().flat_map(|port| &port.listeners).peekable();
+    pub(crate) fn of<'l>(listeners: impl Iterator<Item = &'l Arc<Listener>>, clusters: &Clusters) -> Sinks {
+        let mut listeners = listeners.peekable();
         // Metrics are those of the process: all its listeners say the same of them.
         let mut sinks = listeners.peek().map(|first| Sinks::of_metrics(first, clusters)).unwrap_or_default();
         for listener in listeners {

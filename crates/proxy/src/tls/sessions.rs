@@ -7,11 +7,8 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-use portcullis_model::{
-    BindAddress, ClientValidation, Listener, ListenerId, ListenerProtocol, Port, TlsOptions, TlsServer,
-    Transport,
-};
+use portcullis_model::{Listener, ListenerChange, ListenerId, ListenerProtocol, TlsServer, Transport};
+use portcullis_routing::ByListener;
 use rustls::crypto::aws_lc_rs::Ticketer;
 use rustls::server::ProducesTickets;
 
@@ -20,16 +17,15 @@ use super::config::TlsListener;
 /// For how long a client may remember that a listener serves HTTP/3, in seconds: a day, as other servers have it.
 const ALT_SVC_AGE: u32 = 86_400;
 
-type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
-
 /// The TLS listeners of one address and port.
 #[derive(Default)]
-pub(crate) struct TlsPort(Map<ListenerId, Prepared>);
+pub(crate) struct TlsPort(ByListener<Prepared>);
 
 /// A listener as it was when its TLS was set up.
 struct Prepared {
     server: Option<Arc<TlsServer>>,
     tls: Option<Arc<TlsListener>>,
+    keys: Option<Arc<dyn ProducesTickets>>,
     /// What answers say of HTTP/3, where the listener serves it beside this.
     alt_svc: Option<Box<[u8]>>,
 }
@@ -54,69 +50,43 @@ impl TlsPort {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-}
 
-/// The ticket keys of all listeners.
-pub(crate) struct Sessions {
-    tickets: Map<BindAddress, Tickets>,
-    port_offset: u16,
-}
-
-/// The ticket keys of an address's listeners.
-type Tickets = Map<ListenerId, Keys>;
-
-/// Ticket keys, with what they were made for.
-#[derive(Clone)]
-struct Keys {
-    options: TlsOptions,
-    clients: Option<Arc<ClientValidation>>,
-    keys: Arc<dyn ProducesTickets>,
-}
-
-impl Sessions {
-    pub(crate) fn new(port_offset: u16) -> Sessions {
-        Sessions { tickets: Map::default(), port_offset }
-    }
-
-    /// Prepares the TLS listeners of a port; those that did not change are shared with the port's last version, and
-    /// the keys of those that are gone are forgotten.
-    pub(crate) fn port(&mut self, address: BindAddress, port: &Port, before: Option<&TlsPort>) -> TlsPort {
-        let old_tickets = self.tickets.remove(&address).unwrap_or_default();
-        let mut tickets = Tickets::default();
-        let mut prepared = Map::default();
-        for listener in &port.listeners {
-            let Some(server) = ending_tls(&listener.protocol, address.transport) else { continue };
-            let known = old_tickets.get(&listener.id);
-            let old = before.and_then(|before| before.0.get(&listener.id));
-            let tls = match (server, old) {
-                (Some(server), Some(Prepared { server: Some(old), tls, .. })) if Arc::ptr_eq(server, old) => {
-                    if let Some(known) = known {
-                        tickets.insert(listener.id.clone(), known.clone());
-                    }
-                    tls.clone()
-                }
-                (Some(server), _) => prepare(listener, (server, address.transport), known, &mut tickets),
-                (None, _) => None,
+    /// The next version: listeners whose TLS did not change are shared with this one, and the keys of those that are gone
+    /// are forgotten.
+    pub(crate) fn update(
+        &self,
+        changes: &[ListenerChange],
+        transport: Transport,
+        port_offset: u16,
+    ) -> TlsPort {
+        let mut next = self.0.clone();
+        for change in changes {
+            let Some(id) = change.id() else { continue };
+            let ending =
+                change.new.as_ref().and_then(|new| Some((new, ending_tls(&new.protocol, transport)?)));
+            let Some((listener, server)) = ending else {
+                next.set(id, None);
+                continue;
             };
-            let alt_svc = self.alt_svc(listener, address.transport);
-            prepared.insert(listener.id.clone(), Prepared { server: server.clone(), tls, alt_svc });
+            let (old, alt_svc) = (self.0.get(id), alt_svc(listener, transport, port_offset));
+            let same =
+                old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
+            let (tls, keys) = match same {
+                Some(same) if same.alt_svc == alt_svc => continue,
+                Some(same) => (same.tls.clone(), same.keys.clone()),
+                None => server.as_ref().and_then(|server| prepare(id, server, transport, old)).unzip(),
+            };
+            next.set(id, Some(Prepared { server: server.clone(), tls, keys, alt_svc }));
         }
-        self.tickets.insert(address, tickets);
-        TlsPort(prepared)
+        TlsPort(next)
     }
+}
 
-    /// What answers over TCP say of a listener for HTTP/3: where it is, in the words of RFC 7838 §3.
-    fn alt_svc(&self, listener: &Listener, transport: Transport) -> Option<Box<[u8]>> {
-        let is_beside =
-            transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
-        let port = listener.port.checked_add(self.port_offset).filter(|_| is_beside)?;
-        Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
-    }
-
-    /// Forgets the keys of addresses that are gone.
-    pub(crate) fn retain(&mut self, is_there: impl Fn(&BindAddress) -> bool) {
-        self.tickets.retain(|address, _| is_there(address));
-    }
+/// What answers over TCP say of a listener for HTTP/3: where it is, in the words of RFC 7838 §3.
+fn alt_svc(listener: &Listener, transport: Transport, port_offset: u16) -> Option<Box<[u8]>> {
+    let is_beside = transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
+    let port = listener.port.checked_add(port_offset).filter(|_| is_beside)?;
+    Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 
 /// What a listener ends TLS with over a transport, if it does.
@@ -132,19 +102,14 @@ fn ending_tls(protocol: &ListenerProtocol, transport: Transport) -> Option<&Opti
 
 /// Sets a listener's TLS up, with the ticket keys it had under the same options and for the same clients.
 fn prepare(
-    listener: &Listener,
-    (server, transport): (&TlsServer, Transport),
-    known: Option<&Keys>,
-    tickets: &mut Tickets,
-) -> Option<Arc<TlsListener>> {
-    let same = |known: &&Keys| known.options == server.options && known.clients == server.clients;
-    let kept = known.filter(same).map(|known| Arc::clone(&known.keys));
-    let prepared = kept.map_or_else(Ticketer::new, Ok).and_then(|keys| {
-        let (options, clients) = (server.options.clone(), server.clients.clone());
-        tickets.insert(listener.id.clone(), Keys { options, clients, keys: Arc::clone(&keys) });
-        TlsListener::new(server, transport, &keys)
-    });
-    let prepared = prepared
-        .inspect_err(|error| tracing::error!(listener = %listener.id, %error, "TLS cannot be set up"));
-    prepared.ok().map(Arc::new)
+    id: &ListenerId,
+    server: &TlsServer,
+    transport: Transport,
+    old: Option<&Prepared>,
+) -> Option<(Arc<TlsListener>, Arc<dyn ProducesTickets>)> {
+    let same = |old: &TlsServer| old.options == server.options && old.clients == server.clients;
+    let kept = old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.keys.clone());
+    let keys = kept.map_or_else(Ticketer::new, Ok);
+    let prepared = keys.and_then(|keys| Ok((Arc::new(TlsListener::new(server, transport, &keys)?), keys)));
+    prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()
 }

@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use hashbrown::HashMap;
-use portcullis_model::{ClusterKey, EndpointAddress, UpstreamProtocol};
+use portcullis_model::{ClusterKey, EndpointAddress, EndpointsKey, UpstreamProtocol};
 
 use super::health::{EndpointSet, Health};
 use super::tls::TlsClient;
@@ -19,6 +20,14 @@ pub(crate) struct Cluster {
     /// Counts the changes of `targets`.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
+    /// Told when the last rule or request lets go of it, so that nobody has to look at all clusters to find out.
+    dropped: Sender<EndpointsKey>,
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let _ = self.dropped.send(self.key.endpoints.clone()); // the proxy may have ended
+    }
 }
 
 /// The targets of a cluster.
@@ -88,8 +97,8 @@ pub(super) fn next_id() -> u64 {
 }
 
 impl Cluster {
-    pub(crate) fn new(key: ClusterKey) -> Cluster {
-        Cluster { key, id: next_id(), version: AtomicU64::new(0), targets: ArcSwap::default() }
+    pub(crate) fn new(key: ClusterKey, dropped: Sender<EndpointsKey>) -> Cluster {
+        Cluster { key, id: next_id(), version: AtomicU64::new(0), targets: ArcSwap::default(), dropped }
     }
 
     pub(crate) fn set_targets(&self, targets: ClusterTargets) {
@@ -121,7 +130,11 @@ impl fmt::Debug for Cluster {
 
 /// The targets in use: an endpoint that stays keeps its connections.
 #[derive(Default)]
-pub(crate) struct Targets(HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>);
+pub(crate) struct Targets {
+    known: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
+    /// How many the last sweep has left. The next is due at twice as many, so that each new target pays for two looks.
+    swept: usize,
+}
 
 /// The endpoint's id, and that of the TLS settings, if any.
 type TargetKey = (u64, UpstreamProtocol, Option<u64>);
@@ -134,6 +147,9 @@ impl Targets {
         protocol: UpstreamProtocol,
         tls: Option<&Arc<TlsClient>>,
     ) -> ClusterTargets {
+        if self.known.len() > 2 * self.swept {
+            self.sweep();
+        }
         let mut targets = ClusterTargets::default();
         for (health, used) in set.healths() {
             let target = self.target(&health, protocol, tls);
@@ -148,7 +164,7 @@ impl Targets {
         protocol: UpstreamProtocol,
         tls: Option<&Arc<TlsClient>>,
     ) -> Arc<Target> {
-        let slot = self.0.entry((health.id, protocol, tls.map(|tls| tls.id))).or_default();
+        let slot = self.known.entry((health.id, protocol, tls.map(|tls| tls.id))).or_default();
         if let Some(target) = slot.upgrade() {
             return target;
         }
@@ -158,14 +174,15 @@ impl Targets {
     }
 
     /// Forgets those out of use.
-    pub(crate) fn sweep(&mut self) {
-        self.0.retain(|_, target| target.strong_count() > 0);
+    fn sweep(&mut self) {
+        self.known.retain(|_, target| target.strong_count() > 0);
+        self.swept = self.known.len();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use portcullis_model::{Endpoint, Endpoints, EndpointsKey, Locality, Origin, Transport};
+    use portcullis_model::{Endpoint, Endpoints, Locality, Origin, Transport};
 
     use super::super::health::EndpointSets;
     use super::*;
@@ -200,6 +217,6 @@ mod tests {
         assert_eq!(otherwise[0].health.id, after[0].health.id);
         drop((before, after, otherwise));
         targets.sweep();
-        assert!(targets.0.is_empty());
+        assert!(targets.known.is_empty());
     }
 }

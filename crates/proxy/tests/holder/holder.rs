@@ -87,11 +87,11 @@ pub(crate) fn model() -> Arc<Model> {
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes: Vec::new(),
-        grpc_routes: Vec::new(),
+        routes: Default::default(),
+        grpc_routes: Default::default(),
     };
     let mut model = Model::default();
     let address = BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 0);
-    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)] }));
+    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)].into() }));
     Arc::new(model)
 }

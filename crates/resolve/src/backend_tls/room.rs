@@ -11,7 +11,7 @@ use portcullis_api::{Kind, ObjectKey};
 
 use super::ancestors::GatewaysTo;
 use super::targets::{targets, written_targets};
-use crate::memo::Query;
+use crate::memo::{Dam, Query};
 use crate::view::View;
 
 /// How many entries `status.ancestors` admits.
@@ -70,6 +70,10 @@ struct WithoutRoom;
 
 impl Query for WithoutRoom {
     type Value = ByGateway;
+
+    fn dam(&self) -> Option<Dam> {
+        Some(Dam::Policies)
+    }
 
     fn compute(&self, view: &View<'_>) -> ByGateway {
         let mut by_gateway = ByGateway::new();

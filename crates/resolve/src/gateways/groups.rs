@@ -55,6 +55,11 @@ impl Group {
         self.members.first().map(|member| &member.gateway)
     }
 
+    /// The Gateways, the oldest first.
+    pub(crate) fn gateways(&self) -> Arc<[ObjectKey]> {
+        self.members.iter().map(|member| member.gateway.clone()).collect()
+    }
+
     /// What two members have to do with each other.
     pub(crate) fn relation(&self, one: usize, other: usize) -> Relation {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_api::gateway::{AddressType, Gateway, GatewayStatus, GatewayStatusAddress};
-use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
 
@@ -19,12 +19,13 @@ use crate::causes::{
 };
 use crate::client_validation::is_insecure;
 use crate::finding::{Conditions, Finding, condition, messages};
-use crate::listener_sets::IsGood;
+use crate::listener_sets::GoodSets;
 use crate::listeners::{self, DeclaredListeners, ListenerState, ListenerStates, Programmed};
 use crate::memo::Query;
 use crate::namespaces::selector_fault;
 use crate::outcome::{Outcome, Status};
 use crate::refused_by_engine;
+use crate::tally::Total;
 use crate::view::View;
 
 /// Whether a Gateway of ours is programmed.
@@ -159,7 +160,7 @@ impl Query for GatewayOutcome {
             addresses: addresses(view, &self.key),
             conditions: conditions.finish(),
             listeners: listeners::statuses(view, &self.key, gateway.metadata.generation.unwrap_or(1)),
-            attached_listener_sets: Some(attached_sets(view, &self.key)),
+            attached_listener_sets: Some(view.get(&Total(GoodSets { gateway: self.key.clone() })).sum),
         };
         Outcome::new(&self.key, Some(Status::Gateway(status)), &findings)
     }
@@ -183,11 +184,6 @@ fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> 
         Some(GatewayStatusAddress { address_type, value, routability })
     });
     shown.collect()
-}
-
-fn attached_sets(view: &View<'_>, gateway: &ObjectKey) -> i32 {
-    let sets = view.attached(Kind::ListenerSet, gateway).into_iter();
-    i32::try_from(sets.filter(|set| *view.get(&IsGood { set: set.clone() })).count()).unwrap_or(i32::MAX)
 }
 
 struct Writer<'a> {

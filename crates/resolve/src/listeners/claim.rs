@@ -113,6 +113,12 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
     }
 }
 
+/// Whether listeners of two protocols can have one port, if their hostnames differ.
+pub(crate) fn can_share(one: Protocol, other: Protocol) -> bool {
+    let claim = |protocol, hostname| Claim { port: 0, protocol, hostname };
+    conflict(&claim(one, HostPattern::Any), &claim(other, HostPattern::parse("a"))).is_none()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,6 +159,7 @@ mod tests {
             for (a, b) in [(one, other), (other, one)] {
                 assert_eq!(conflict(&claim(a, "a.test"), &claim(b, "a.test")), same, "{a:?} {b:?}");
                 assert_eq!(conflict(&claim(a, "a.test"), &claim(b, "*.test")), different, "{a:?} {b:?}");
+                assert_eq!(can_share(a, b), different.is_none());
                 let elsewhere = Claim { port: 80, ..claim(b, "a.test") };
                 assert_eq!(conflict(&claim(a, "a.test"), &elsewhere), None);
             }

@@ -8,10 +8,11 @@ use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
 
 use super::declared::DeclaredListeners;
-use super::judgement::{Candidate, Claimant, Loss, Standing};
+use super::judgement::{Claimant, Loss, Standing};
+use super::rivals::{candidates, rivals};
 use crate::gateways::{Group, GroupOf};
-use crate::listener_sets::{GroupSets, Place, PlaceOf};
-use crate::memo::Query;
+use crate::listener_sets::{Place, PlaceOf};
+use crate::memo::{Dam, Query};
 use crate::view::View;
 
 /// What is decided about a listener, before the engine is asked.
@@ -87,17 +88,22 @@ type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
 impl Query for Losses {
     type Value = LossesByListener;
 
+    fn dam(&self) -> Option<Dam> {
+        self.sets.then_some(Dam::Losses)
+    }
+
     fn compute(&self, view: &View<'_>) -> LossesByListener {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
         let group: &Group = &group;
         let relation = |one: usize, other: usize| group.relation(one, other);
-        let own = claims(view, &self.leader, false, self.port);
+        let own = view.get(&Claims { leader: self.leader.clone() });
+        let own = own.get(&self.port).map(Vec::as_slice).unwrap_or_default();
         let mut standing = Standing::new(&relation);
-        let losses = standing.judge(&own);
+        let losses = standing.judge(own);
         if !self.sets {
-            return by_listener(&own, losses);
+            return by_listener(own, losses);
         }
-        let sets = claims(view, &self.leader, true, self.port);
+        let sets = rivals(view, group, self.port, own);
         let losses = standing.judge(&sets);
         by_listener(&sets, losses)
     }
@@ -108,47 +114,28 @@ fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> 
     losses.into_iter().filter_map(|(place, name, loss)| Some(((owner(place)?, name), loss))).collect()
 }
 
-fn claims(view: &View<'_>, leader: &ObjectKey, sets: bool, port: u16) -> Arc<Vec<Claimant>> {
-    let by_port = view.get(&Claims { leader: leader.clone(), sets });
-    by_port.get(&port).cloned().unwrap_or_default()
-}
-
-/// What a group's Gateways, or their ListenerSets, claim: by port, in merged order.
+/// What a group's Gateways themselves claim: by port, in merged order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Claims {
     leader: ObjectKey,
-    sets: bool,
 }
 
 impl Query for Claims {
-    type Value = BTreeMap<u16, Arc<Vec<Claimant>>>;
+    type Value = BTreeMap<u16, Vec<Claimant>>;
 
-    fn compute(&self, view: &View<'_>) -> BTreeMap<u16, Arc<Vec<Claimant>>> {
-        let mut by_port: BTreeMap<u16, Vec<Claimant>> = BTreeMap::new();
-        let mut add = |owner: &ObjectKey, gateway: usize| {
-            for listener in view.get(&DeclaredListeners { owner: owner.clone() }).iter() {
-                let Some(claim) = listener.claim() else { continue };
-                let refused = !listener.refusals.is_empty();
-                let candidate = Candidate { name: listener.name.shared(), claim, refused };
-                let claimants = by_port.entry(listener.port).or_default();
-                match claimants.last_mut().filter(|last| last.owner == *owner) {
-                    Some(last) => last.entries.push(candidate),
-                    None => {
-                        claimants.push(Claimant { owner: owner.clone(), gateway, entries: vec![candidate] });
-                    }
-                }
-            }
-        };
-        if self.sets {
-            for (set, gateway) in view.get(&GroupSets { leader: self.leader.clone() }).iter() {
-                add(set, *gateway);
-            }
-        } else {
-            let group = view.get(&GroupOf { gateway: self.leader.clone() });
-            for (index, member) in group.members.iter().enumerate() {
-                add(&member.gateway, index);
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let mut by_port = Self::Value::new();
+        for (gateway, member) in
+            view.get(&GroupOf { gateway: self.leader.clone() }).members.iter().enumerate()
+        {
+            for (port, entries) in candidates(view, &member.gateway) {
+                by_port.entry(port).or_default().push(Claimant {
+                    owner: member.gateway.clone(),
+                    gateway,
+                    entries,
+                });
             }
         }
-        by_port.into_iter().map(|(port, claimants)| (port, Arc::new(claimants))).collect()
+        by_port
     }
 }

@@ -8,6 +8,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{HostPattern, TlsOptions, Transport};
 
 use super::claim::{Claim, Protocol};
+use super::judgement::Candidate;
 use super::{filters, kinds};
 use crate::causes::{
     HOSTNAME_IS_ADDRESS, LISTENER_NO_CLIENT_CA, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN,
@@ -69,8 +70,9 @@ impl Declared {
     }
 
     /// What it claims, if its protocol is one that we know.
-    pub(crate) fn claim(&self) -> Option<Claim> {
-        Some(Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() })
+    pub(crate) fn candidate(&self) -> Option<Candidate> {
+        let claim = Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() };
+        Some(Candidate { name: self.name.shared(), claim, refused: !self.refusals.is_empty() })
     }
 }
 

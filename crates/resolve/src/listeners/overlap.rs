@@ -1,8 +1,8 @@
 //! TLS listeners of a port whose names overlap, so that a client may reuse a connection for the wrong one.
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-use portcullis_model::{HostPattern, Hostname};
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_model::{HostPattern, SharedMap};
 
 /// How a listener overlaps others; the greater is reported when both hold.
 ///
@@ -13,74 +13,65 @@ pub(crate) enum Overlap {
     Certificates,
 }
 
-/// Which of several owners of names have a name that another's name overlaps.
-///
-/// Costs the names times their labels: each name looks for its own text and for the wildcards above it.
-pub(crate) fn overlapping(owners: &[Vec<HostPattern>]) -> Vec<bool> {
-    let mut index: HashMap<&HostPattern, Holders, FixedState> = HashMap::default();
-    for (owner, names) in owners.iter().enumerate() {
-        for name in names {
-            index.entry(name).or_default().add(owner);
-        }
+/// The names that somebody has, and at or below which several have one. Whoever has a name there overlaps another.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Crowded(SharedMap<HostPattern, ()>);
+
+impl Crowded {
+    /// Whether the owner of these names overlaps another.
+    pub(super) fn meets(&self, names: &[HostPattern]) -> bool {
+        !self.0.is_empty()
+            && names.iter().flat_map(HostPattern::covering).any(|name| self.0.contains_key(&name))
     }
-    let mut found = vec![false; owners.len()];
-    let mut mark = |owner: usize| {
-        if let Some(slot) = found.get_mut(owner) {
-            *slot = true;
-        }
-    };
-    // A wildcard is overlapped when anything of another owner lies below it: noted here, marked at the end.
-    let mut below: HashMap<HostPattern, Holders, FixedState> = HashMap::default();
-    for (owner, names) in owners.iter().enumerate() {
-        for name in names {
-            for wider in std::iter::once(name.clone()).chain(wider(name)) {
-                if let Some(holders) = index.get(&wider) {
-                    if holders.other_than(owner) {
-                        mark(owner);
-                    }
-                    below.entry(wider).or_default().add(owner);
-                }
+}
+
+/// The names of many owners, counted, so that one owner's change costs its own names times their labels.
+#[derive(Clone, Default)]
+pub(super) struct Census {
+    owners: SharedMap<HostPattern, Owners>,
+    pub(super) crowded: Crowded,
+}
+
+/// How many owners have a name itself, and how many have it or one below it.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Owners {
+    at: isize,
+    within: isize,
+}
+
+impl Owners {
+    fn crowd(self) -> bool {
+        self.at > 0 && self.within > 1
+    }
+}
+
+impl Census {
+    pub(super) fn is_empty(&self) -> bool {
+        self.owners.is_empty()
+    }
+
+    /// Counts the names of owners that come (1) and go (-1).
+    pub(super) fn count<'n>(&mut self, owners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
+        let mut steps: BTreeMap<HostPattern, Owners> = BTreeMap::new();
+        for (names, by) in owners {
+            let own: BTreeSet<&HostPattern> = names.iter().collect();
+            for name in names.iter().flat_map(HostPattern::covering).collect::<BTreeSet<_>>() {
+                let at = if own.contains(&name) { by } else { 0 };
+                let step = steps.entry(name).or_default();
+                *step = Owners { at: step.at + at, within: step.within + by };
             }
         }
-    }
-    for (owner, names) in owners.iter().enumerate() {
-        if names.iter().any(|name| below.get(name).is_some_and(|holders| holders.other_than(owner))) {
-            mark(owner);
+        for (name, step) in steps.into_iter().filter(|(_, step)| *step != Owners::default()) {
+            self.owners.update(name.clone(), |old| {
+                let old = old.copied().unwrap_or_default();
+                let new = Owners { at: old.at + step.at, within: old.within + step.within };
+                if old.crowd() != new.crowd() {
+                    self.crowded.0.update(name, |_| new.crowd().then_some(()));
+                }
+                (new.within > 0).then_some(new)
+            });
         }
     }
-    found
-}
-
-/// Owners of a name, as far as "another than this one" asks.
-#[derive(Default)]
-struct Holders {
-    first: Option<usize>,
-    several: bool,
-}
-
-impl Holders {
-    fn add(&mut self, owner: usize) {
-        match self.first {
-            None => self.first = Some(owner),
-            Some(first) => self.several |= first != owner,
-        }
-    }
-
-    fn other_than(&self, owner: usize) -> bool {
-        self.several || self.first.is_some_and(|first| first != owner)
-    }
-}
-
-/// The patterns that contain a pattern, itself left out.
-fn wider(name: &HostPattern) -> impl Iterator<Item = HostPattern> {
-    let text = match name {
-        HostPattern::Any => "",
-        HostPattern::Suffix(name) | HostPattern::Exact(name) => name.as_str(),
-    };
-    let any = (*name != HostPattern::Any).then_some(HostPattern::Any);
-    let parents =
-        text.match_indices('.').filter_map(|(dot, _)| text.get(dot + 1..)).filter_map(Hostname::new);
-    parents.map(HostPattern::Suffix).chain(any).collect::<Vec<_>>().into_iter()
 }
 
 #[cfg(test)]
@@ -114,8 +105,13 @@ mod tests {
     proptest! {
         /// OverlappingTLSConfig is on exactly those listeners that share a host with another.
         #[test]
-        fn as_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6)) {
-            prop_assert_eq!(overlapping(&owners), oracle(&owners));
+        fn as_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), gone in names()) {
+            let mut census = Census::default();
+            census.count([(&gone[..], 1)]);
+            owners.iter().for_each(|names| census.count([(&names[..], 1)]));
+            census.count([(&gone[..], -1)]);
+            let overlapping: Vec<bool> = owners.iter().map(|names| census.crowded.meets(names)).collect();
+            prop_assert_eq!(overlapping, oracle(&owners));
         }
     }
 }

@@ -1,49 +1,139 @@
 //! Which listeners of a group of Gateways overlap others in TLS names.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
 use std::sync::Arc;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
 use portcullis_model::HostPattern;
 
-use super::overlap::{Overlap, overlapping};
-use super::served::{PortListeners, ServedTls};
-use crate::memo::Query;
+use super::decisions::Decisions;
+use super::declared::{Declared, DeclaredListeners, parent_of};
+use super::overlap::{Census, Crowded, Overlap};
+use crate::certificates::ListenerTls;
+use crate::gateways::GroupOf;
+use crate::listener_sets::RankOf;
+use crate::memo::{Dam, Query};
+use crate::tally::{Tally, Total};
 use crate::view::View;
 
-/// The listeners of a port whose TLS hostnames or certificates overlap another's: only those are named.
+/// How a listener overlaps others of its port, if it does.
+pub(super) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &Declared) -> Option<Overlap> {
+    listener.tls.as_ref()?;
+    let names = view.get(&TlsNamesOf { owner: owner.clone() });
+    let names = names.iter().find(|names| *names.listener == *listener.name.as_str())?;
+    let leader = view.get(&GroupOf { gateway: parent_of(view, owner)? }).leader().cloned()?;
+    let crowded = view.get(&Overlaps { leader, port: listener.port });
+    let by_hostname =
+        || crowded.hostnames.meets(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
+    crowded.certificates.meets(&names.certificates).then_some(Overlap::Certificates).or_else(by_hostname)
+}
+
+/// The names of an accepted listener that ends TLS.
+#[derive(PartialEq, Eq)]
+struct TlsNames {
+    listener: Arc<str>,
+    port: u16,
+    hostname: HostPattern,
+    certificates: Vec<HostPattern>,
+}
+
+/// Those of the listeners of a Gateway or ListenerSet that is served.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Overlaps {
-    pub(crate) leader: ObjectKey,
-    pub(crate) port: u16,
+struct TlsNamesOf {
+    owner: ObjectKey,
+}
+
+impl Query for TlsNamesOf {
+    type Value = Vec<TlsNames>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<TlsNames> {
+        let owner = || self.owner.clone();
+        if view.get(&RankOf { owner: owner() }).is_none() {
+            return Vec::new();
+        }
+        let listeners = view.get(&DeclaredListeners { owner: owner() });
+        let decisions = view.get(&Decisions { owner: owner() });
+        let mut names = Vec::with_capacity(listeners.len());
+        for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
+            if listener.tls.is_some() && decision.stands() {
+                let tls = view.get(&ListenerTls { owner: owner(), index });
+                let certificates = tls.server.iter().flat_map(|server| server.certificates.iter());
+                names.push(TlsNames {
+                    listener: listener.name.shared(),
+                    port: listener.port,
+                    hostname: listener.hostname.clone(),
+                    certificates: certificates.flat_map(|one| one.names().iter().cloned()).collect(),
+                });
+            }
+        }
+        names
+    }
+}
+
+/// Something of the hostnames of a port, and of the names in its certificates.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Both<T> {
+    hostnames: T,
+    certificates: T,
+}
+
+/// The TLS names of some Gateways and their ListenerSets, by port.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AllNames {
+    gateways: Arc<[ObjectKey]>,
+}
+
+impl Tally for AllNames {
+    type Part = TlsNamesOf;
+    type Sum = BTreeMap<u16, Both<Census>>;
+
+    const WITH_PARENTS: bool = true;
+
+    fn parents(&self) -> &[ObjectKey] {
+        &self.gateways
+    }
+
+    fn part(owner: ObjectKey) -> TlsNamesOf {
+        TlsNamesOf { owner }
+    }
+
+    fn object(part: &TlsNamesOf) -> &ObjectKey {
+        &part.owner
+    }
+
+    fn exchange(&self, sum: &mut Self::Sum, old: Option<&Vec<TlsNames>>, new: Option<&Vec<TlsNames>>) {
+        let gone = old.into_iter().flatten().map(|names| (names, -1));
+        let all = gone.chain(new.into_iter().flatten().map(|names| (names, 1)));
+        for port in all.clone().map(|(names, _)| names.port).collect::<BTreeSet<u16>>() {
+            let here = || all.clone().filter(|(names, _)| names.port == port);
+            let Both { hostnames, certificates } = sum.entry(port).or_default();
+            hostnames.count(here().map(|(names, by)| (slice::from_ref(&names.hostname), by)));
+            certificates.count(here().map(|(names, by)| (names.certificates.as_slice(), by)));
+            if hostnames.is_empty() {
+                sum.remove(&port);
+            }
+        }
+    }
+}
+
+/// The names at which listeners of a port overlap. One more listener under a wildcard that is crowded disturbs nobody.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Overlaps {
+    leader: ObjectKey,
+    port: u16,
 }
 
 impl Query for Overlaps {
-    type Value = HashMap<(ObjectKey, Arc<str>), Overlap, FixedState>;
+    type Value = Both<Crowded>;
 
-    fn compute(&self, view: &View<'_>) -> Self::Value {
-        let listeners = view.get(&PortListeners { leader: self.leader.clone(), port: self.port });
-        let mut owners = Vec::new();
-        let mut hostnames: Vec<Vec<HostPattern>> = Vec::new();
-        let mut certificates: Vec<Vec<HostPattern>> = Vec::new();
-        for listener in listeners.iter() {
-            if let Some(names) = &*view.get(&ServedTls { listener: listener.clone() }) {
-                owners.push((listener.owner.clone(), Arc::clone(&listener.name)));
-                hostnames.push(vec![names.hostname.clone()]);
-                certificates.push(names.certificates.clone());
-            }
-        }
-        let by_hostname = overlapping(&hostnames);
-        let by_certificate = overlapping(&certificates);
-        let mut found = Self::Value::default();
-        for ((owner, hostname), certificate) in owners.into_iter().zip(by_hostname).zip(by_certificate) {
-            match (certificate, hostname) {
-                (true, _) => found.insert(owner, Overlap::Certificates),
-                (false, true) => found.insert(owner, Overlap::Hostnames),
-                (false, false) => None,
-            };
-        }
-        found
+    fn dam(&self) -> Option<Dam> {
+        Some(Dam::Overlaps)
+    }
+
+    fn compute(&self, view: &View<'_>) -> Both<Crowded> {
+        let gateways = view.get(&GroupOf { gateway: self.leader.clone() }).gateways();
+        let here = view.get(&Total(AllNames { gateways })).sum.get(&self.port).cloned().unwrap_or_default();
+        Both { hostnames: here.hostnames.crowded, certificates: here.certificates.crowded }
     }
 }

@@ -5,24 +5,23 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{
-    BindAddress, HostPattern, Listener, ListenerId, ListenerProtocol, Origin, Port, Ports, Transport,
-};
+use portcullis_model::{BindAddress, Listener, ListenerId, ListenerProtocol, Origin, Ports, Transport};
 
 use super::claim::Protocol;
 use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
 use super::filters::FiltersOf;
+use super::ports::PortsOf;
 use super::withheld::Withheld;
 use crate::attachment::ListenerRoutes;
 use crate::backend_tls::Unapplied;
 use crate::certificates::ListenerTls;
 use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
-use crate::listener_sets::GroupSets;
 use crate::memo::Query;
 use crate::origin::origin;
 use crate::routes::ServedRoute;
+use crate::tally::Total;
 use crate::view::View;
 
 /// A listener in the model; nothing if it is not accepted, unless it is merely shut.
@@ -53,12 +52,12 @@ impl Query for ServedListener {
         let server = || view.get(&ListenerTls { owner: self.owner.clone(), index }).server.clone();
         let unapplied = Unapplied { gateway: self.gateway.clone() };
         let withheld = Withheld { view, policies: view.get(&unapplied) };
-        let l4 = || withheld.l4(attached.all(ServedRoute::l4));
+        let l4 = || withheld.l4(attached.below(ServedRoute::l4));
         let protocol = match listener.protocol? {
             Protocol::Http => ListenerProtocol::Http,
             Protocol::Https => ListenerProtocol::Https(server()),
             Protocol::Tls if listener.tls.is_some() => ListenerProtocol::TlsTerminate(server(), l4()),
-            Protocol::Tls => ListenerProtocol::TlsPassthrough(attached.all(ServedRoute::passed_through)),
+            Protocol::Tls => ListenerProtocol::TlsPassthrough(attached.below(ServedRoute::passed_through)),
             Protocol::Tcp => ListenerProtocol::Tcp(l4()),
             Protocol::Udp => ListenerProtocol::Udp(l4()),
             Protocol::Http3 => ListenerProtocol::Http3(server()),
@@ -83,112 +82,9 @@ impl Query for ServedListener {
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
             tuning: Arc::clone(&settings.tuning),
-            routes: withheld.requests(attached.all(ServedRoute::http)),
-            grpc_routes: withheld.requests(attached.all(ServedRoute::grpc)),
+            routes: withheld.requests(attached.http.clone()),
+            grpc_routes: withheld.requests(attached.grpc.clone()),
         }))
-    }
-}
-
-/// The TLS names of an accepted listener that ends TLS.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ServedTls {
-    pub(super) listener: ServedListener,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TlsNames {
-    pub(super) hostname: HostPattern,
-    pub(super) certificates: Vec<HostPattern>,
-}
-
-impl Query for ServedTls {
-    type Value = Option<TlsNames>;
-
-    fn compute(&self, view: &View<'_>) -> Option<TlsNames> {
-        let owner = &self.listener.owner;
-        let index = self.listener.index(view)?;
-        let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
-        let listener = listeners.get(index).filter(|listener| listener.tls.is_some())?;
-        let tls = view.get(&ListenerTls { owner: owner.clone(), index });
-        let certificates = tls.server.iter().flat_map(|server| server.certificates.iter());
-        let names = certificates.flat_map(|certificate| certificate.names().iter().cloned()).collect();
-        Some(TlsNames { hostname: listener.hostname.clone(), certificates: names })
-    }
-}
-
-/// The accepted listeners of a port of a group of Gateways, in merged order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct PortListeners {
-    pub(super) leader: ObjectKey,
-    pub(super) port: u16,
-}
-
-impl Query for PortListeners {
-    type Value = Vec<ServedListener>;
-
-    fn compute(&self, view: &View<'_>) -> Vec<ServedListener> {
-        let by_port = view.get(&GroupListeners { leader: self.leader.clone() });
-        by_port.get(&self.port).map(|listeners| listeners.to_vec()).unwrap_or_default()
-    }
-}
-
-/// The accepted listeners of a group of Gateways by port, in merged order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct GroupListeners {
-    leader: ObjectKey,
-}
-
-impl Query for GroupListeners {
-    type Value = BTreeMap<u16, Arc<[ServedListener]>>;
-
-    fn compute(&self, view: &View<'_>) -> Self::Value {
-        let group = view.get(&GroupOf { gateway: self.leader.clone() });
-        let mut by_port: BTreeMap<u16, Vec<ServedListener>> = BTreeMap::new();
-        let mut add = |gateway: &ObjectKey, owner: &ObjectKey| {
-            let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
-            let decisions = view.get(&Decisions { owner: owner.clone() });
-            for (listener, decision) in listeners.iter().zip(decisions.iter()) {
-                if decision.stands() {
-                    by_port.entry(listener.port).or_default().push(ServedListener {
-                        gateway: gateway.clone(),
-                        owner: owner.clone(),
-                        name: listener.name.shared(),
-                    });
-                }
-            }
-        };
-        for member in &group.members {
-            if *view.get(&IsServed { gateway: member.gateway.clone() }) {
-                add(&member.gateway, &member.gateway);
-            }
-        }
-        for (set, index) in view.get(&GroupSets { leader: self.leader.clone() }).iter() {
-            if let Some(member) = group.members.get(*index) {
-                add(&member.gateway, set);
-            }
-        }
-        by_port.into_iter().map(|(port, listeners)| (port, listeners.into())).collect()
-    }
-}
-
-/// What is served at a port by these Gateways of a group: addresses that the same ones cover share it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct ServedPort {
-    leader: ObjectKey,
-    port: u16,
-    transport: Transport,
-    gateways: Arc<[ObjectKey]>,
-}
-
-impl Query for ServedPort {
-    type Value = Arc<Port>;
-
-    fn compute(&self, view: &View<'_>) -> Arc<Port> {
-        let listeners = view.get(&PortListeners { leader: self.leader.clone(), port: self.port });
-        let here = listeners.iter().filter(|listener| self.gateways.contains(&listener.gateway));
-        let served = here.filter_map(|listener| (*view.get(listener)).clone());
-        let carried = |one: &Arc<Listener>| one.protocol.transports().contains(&self.transport);
-        Arc::new(Port { listeners: served.filter(carried).collect() })
     }
 }
 
@@ -242,24 +138,17 @@ impl Query for GroupPorts {
 
     fn compute(&self, view: &View<'_>) -> Ports {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
-        let numbers = view.get(&GroupListeners { leader: self.leader.clone() });
         let addresses = group.members.iter().flat_map(|member| member.addresses.iter().copied());
         let mut ports = Ports::new();
         for ip in addresses.collect::<BTreeSet<IpAddr>>() {
             let here = group.members.iter().filter(|member| member.covers(ip));
             let gateways: Arc<[ObjectKey]> = here.map(|member| member.gateway.clone()).collect();
-            for port in numbers.keys().copied() {
-                let over = |transport| {
-                    let (leader, gateways) = (self.leader.clone(), Arc::clone(&gateways));
-                    Arc::clone(&*view.get(&ServedPort { leader, port, transport, gateways }))
-                };
-                let tcp = over(Transport::Tcp);
-                let udp = if tcp.speaks_quic() { Arc::clone(&tcp) } else { over(Transport::Udp) };
-                for (transport, served) in [(Transport::Tcp, tcp), (Transport::Udp, udp)] {
-                    if !served.listeners.is_empty() {
-                        ports.insert(BindAddress { ip, port, transport }, served);
-                    }
-                }
+            let served = view.get(&Total(PortsOf { gateways }));
+            for (&(port, transport), here) in &served.sum {
+                // Over UDP there is one listener, or all speak QUIC: the first tells.
+                let is_quic = transport == Transport::Udp && here.port.speaks_quic();
+                let here = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(here);
+                ports.insert(BindAddress { ip, port, transport }, Arc::clone(&here.port));
             }
         }
         ports

@@ -9,10 +9,10 @@ use portcullis_api::{Kind, ObjectKey};
 
 use super::claim::Conflict;
 use super::decisions::Decision;
-use super::declared::{Declared, DeclaredListeners, parent_of};
+use super::declared::{Declared, DeclaredListeners};
 use super::judgement::Loss;
 use super::overlap::Overlap;
-use super::overlaps::Overlaps;
+use super::overlaps::overlap;
 use super::state::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::RouteCount;
 use crate::causes::{
@@ -20,7 +20,6 @@ use crate::causes::{
     LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE, LISTENER_PORT_SHARED, LISTENER_PROTOCOL_CONFLICT,
 };
 use crate::finding::{Conditions, Finding, condition, messages};
-use crate::gateways::GroupOf;
 use crate::view::View;
 
 /// The statuses of the listeners of a Gateway or ListenerSet, in their order.
@@ -42,13 +41,6 @@ pub(crate) fn statuses(view: &View<'_>, owner: &ObjectKey, generation: i64) -> V
 
 fn route_kind(kind: Kind) -> Option<RouteGroupKind> {
     Some(RouteGroupKind { group: Group::gateway_api(), kind: KindName::new(kind.as_str()).ok()? })
-}
-
-fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &Declared) -> Option<Overlap> {
-    listener.tls.as_ref()?;
-    let leader = view.get(&GroupOf { gateway: parent_of(view, owner)? }).leader().cloned()?;
-    let overlaps = view.get(&Overlaps { leader, port: listener.port });
-    overlaps.get(&(owner.clone(), listener.name.shared())).copied()
 }
 
 /// Every listener always has Accepted, Programmed and ResolvedRefs; the others only while True.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
 use portcullis_model::{
-    Action, ClusterKey, Failure, FailureReason, Forward, L4Route, ListenerFilters, Route, Rule, Target,
+    Action, ClusterKey, Failure, FailureReason, Forward, L4Route, ListenerFilters, Route, Rule, SharedList,
+    Target,
 };
 
 use crate::backends::ClusterOf;
@@ -20,15 +21,15 @@ pub(super) struct Withheld<'a> {
 }
 
 impl Withheld<'_> {
-    pub(super) fn requests(&self, routes: Vec<Arc<Route>>) -> Vec<Arc<Route>> {
+    pub(super) fn requests(&self, routes: SharedList<Route>) -> SharedList<Route> {
         if self.policies.is_empty() {
             return routes;
         }
-        let judge = |route: Arc<Route>| {
+        let judge = |route: &Arc<Route>| {
             let rules = route.rules.iter().map(|rule| self.rule(rule)).collect();
-            Arc::new(Route { rules, ..(*route).clone() })
+            Arc::new(Route { rules, ..Route::clone(route) })
         };
-        routes.into_iter().map(judge).collect()
+        routes.iter().map(judge).collect()
     }
 
     pub(super) fn l4(&self, routes: Vec<Arc<L4Route>>) -> Vec<Arc<L4Route>> {

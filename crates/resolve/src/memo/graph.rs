@@ -1,5 +1,8 @@
 //! Who read whom, and what may be stale.
 
+mod reads;
+mod waves;
+
 use std::any::TypeId;
 use std::hash::{BuildHasher, Hash};
 use std::mem;
@@ -8,7 +11,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet, HashTable};
 
-use super::{Erased, Query, Value};
+use super::{Dam, Erased, Query, Value};
 use crate::view::Input;
 
 /// Names a node while it lives; names of dropped nodes are used again.
@@ -39,10 +42,11 @@ struct Node {
     read_by: u64,
     /// Which of those it read may have changed in this wave.
     suspects: Vec<NodeId>,
-    /// Which queries that it read have changed in this wave.
-    changed: Vec<NodeId>,
+    revises: bool,
+    dam: Option<Dam>,
     /// Whether an input that it read has changed in this wave.
     input_changed: bool,
+    /// If it revises, also some that it has forgotten since: their `readers` tell.
     reads: Vec<NodeId>,
     readers: HashSet<NodeId, FixedState>,
 }
@@ -56,6 +60,7 @@ pub(crate) struct Graph {
     hasher: FixedState,
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
+    waves: waves::Waves,
 }
 
 impl Graph {
@@ -68,6 +73,10 @@ impl Graph {
     }
 
     fn add(&mut self, subject: Subject, state: State) -> NodeId {
+        let (revises, dam) = match &subject {
+            Subject::Query(query, _) => (query.revises(), query.as_dam()),
+            Subject::Input(_) => (false, None),
+        };
         let node = Node {
             subject,
             value: None,
@@ -75,7 +84,8 @@ impl Graph {
             pinned: false,
             read_by: 0,
             suspects: Vec::new(),
-            changed: Vec::new(),
+            revises,
+            dam,
             input_changed: false,
             reads: Vec::new(),
             readers: HashSet::default(),
@@ -156,17 +166,9 @@ impl Graph {
     /// The suspects of a node, and whether all of them must be asked: its query revises, and no input is amiss.
     pub(super) fn take_suspects(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
         let Some(node) = self.node_mut(id) else { return (Vec::new(), false) };
-        let revises = node.state != State::Clean
-            && node.value.is_some()
-            && !node.input_changed
-            && matches!(&node.subject, Subject::Query(query, _) if query.revises());
+        let revises =
+            node.state != State::Clean && node.value.is_some() && !node.input_changed && node.revises;
         (mem::take(&mut node.suspects), revises)
-    }
-
-    /// The queries whose change made a node dirty; nothing if an input did.
-    pub(super) fn changed(&self, id: NodeId) -> Option<Vec<Arc<dyn Erased>>> {
-        let node = self.node(id).filter(|node| !node.input_changed)?;
-        node.changed.iter().map(|changed| self.query(*changed)).collect()
     }
 
     /// Whether a node need not run: it is clean, or a suspect whose suspects have all been asked.
@@ -181,12 +183,12 @@ impl Graph {
         }
     }
 
-    /// Takes a run's answer, and what the run has read unless that is what it was. A different one makes those who read the old one dirty.
-    pub(super) fn finish(&mut self, id: NodeId, value: Value, reads: Option<Vec<NodeId>>) {
+    /// Takes a run's answer. A different one makes those who read the old one dirty.
+    pub(super) fn finish(&mut self, id: NodeId, value: Value) {
+        self.waves.forget(id);
         let Some(node) = self.node_mut(id) else { return };
         node.state = State::Clean;
         node.suspects.clear();
-        node.changed.clear();
         node.input_changed = false;
         let equal = match (&node.value, &node.subject) {
             (Some(old), Subject::Query(query, _)) => query.same(old, &value),
@@ -194,75 +196,8 @@ impl Graph {
         };
         if !equal {
             node.value = Some(value);
-            let readers: Vec<NodeId> = node.readers.iter().copied().collect();
-            for reader in readers {
-                if let Some(reader) = self.node_mut(reader) {
-                    reader.state = State::Dirty;
-                    reader.changed.push(id);
-                }
-            }
+            self.tell_readers(id);
         }
-        if let Some(reads) = reads {
-            self.replace_reads(id, reads);
-        }
-    }
-
-    fn replace_reads(&mut self, id: NodeId, reads: Vec<NodeId>) {
-        let Some(node) = self.node_mut(id) else { return };
-        if node.reads == reads {
-            return;
-        }
-        let kept: HashSet<NodeId, FixedState> = reads.iter().copied().collect();
-        let old = mem::replace(&mut node.reads, reads);
-        for read in &kept {
-            if let Some(read) = self.node_mut(*read) {
-                read.readers.insert(id);
-            }
-        }
-        for read in old.into_iter().filter(|read| !kept.contains(read)) {
-            self.leave(id, read);
-        }
-    }
-
-    fn leave(&mut self, reader: NodeId, read: NodeId) {
-        if let Some(node) = self.node_mut(read) {
-            node.readers.remove(&reader);
-            if node.readers.is_empty() && !node.pinned {
-                self.orphans.push(read);
-            }
-        }
-    }
-
-    pub(super) fn invalidate(&mut self, changed: impl IntoIterator<Item = Input>) -> Vec<NodeId> {
-        let mut pinned = Vec::new();
-        let mut wave = Vec::new();
-        for input in changed {
-            let Some(id) = self.inputs.get(&input).copied() else { continue };
-            let readers: Vec<NodeId> =
-                self.node(id).into_iter().flat_map(|n| n.readers.iter().copied()).collect();
-            for reader in readers {
-                let Some(node) = self.node_mut(reader) else { continue };
-                node.input_changed = true;
-                if mem::replace(&mut node.state, State::Dirty) == State::Clean {
-                    pinned.extend(node.pinned.then_some(reader));
-                    wave.push(reader);
-                }
-            }
-        }
-        while let Some(below) = wave.pop() {
-            let readers: Vec<NodeId> =
-                self.node(below).into_iter().flat_map(|n| n.readers.iter().copied()).collect();
-            for reader in readers {
-                let Some(node) = self.node_mut(reader) else { continue };
-                node.suspects.push(below);
-                if node.state == State::Clean {
-                    node.state = State::Suspect;
-                    pinned.extend(node.pinned.then_some(reader));
-                    wave.push(reader);
-                }
-            }
-        }
-        pinned
     }
 
     pub(super) fn collect(&mut self) {
@@ -270,6 +205,7 @@ impl Graph {
             let Some(slot) = self.nodes.get_mut(id.0 as usize) else { continue };
             let Some(node) = slot.take_if(|node| node.readers.is_empty() && !node.pinned) else { continue };
             self.free.push(id);
+            self.waves.forget(id);
             match &node.subject {
                 Subject::Input(input) => {
                     self.inputs.remove(input);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
-use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model};
+use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model, SharedMap};
 
 #[derive(Default)]
 pub(super) struct Backends {
@@ -110,7 +110,7 @@ impl Backends {
 
 /// The entries that are not, or not by the same allocation, what a map has.
 fn differing<K: Ord, V>(
-    map: &BTreeMap<K, Arc<V>>,
+    map: &SharedMap<K, Arc<V>>,
     entries: BTreeMap<K, Option<Arc<V>>>,
 ) -> Vec<(K, Option<Arc<V>>)> {
     let differs = |(key, new): &(K, Option<Arc<V>>)| match (new, map.get(key)) {
@@ -121,15 +121,12 @@ fn differing<K: Ord, V>(
 }
 
 /// Replaces entries of a shared map, which stays shared where there is nothing to replace.
-fn replace<K: Ord + Clone, V: Clone>(map: &mut Arc<BTreeMap<K, V>>, entries: Vec<(K, Option<V>)>) {
+fn replace<K: Ord + Clone, V: Clone>(map: &mut Arc<SharedMap<K, V>>, entries: Vec<(K, Option<V>)>) {
     if entries.is_empty() {
         return;
     }
     let map = Arc::make_mut(map);
     for (key, value) in entries {
-        match value {
-            Some(value) => map.insert(key, value),
-            None => map.remove(&key),
-        };
+        map.update(key, |_| value);
     }
 }

@@ -60,22 +60,6 @@ impl RouteMeaning {
 }
 
 impl ServedRoute {
-    /// The route, if it takes requests.
-    pub(crate) fn http(&self) -> Option<&Arc<Route>> {
-        match self {
-            ServedRoute::Http(route) => Some(route),
-            ServedRoute::Grpc(_) | ServedRoute::Tls { .. } | ServedRoute::L4(_) => None,
-        }
-    }
-
-    /// The route, if it takes gRPC calls.
-    pub(crate) fn grpc(&self) -> Option<&Arc<Route>> {
-        match self {
-            ServedRoute::Grpc(route) => Some(route),
-            _ => None,
-        }
-    }
-
     /// The route, if it takes connections or datagrams.
     pub(crate) fn l4(&self) -> Option<&Arc<L4Route>> {
         match self {

@@ -203,8 +203,12 @@ fn backends_on_this_machine_or_its_link_are_dropped_unless_allowed() {
     let gateway = json!({"Gateway": "gw", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
     let resolved = resolve(&store(&[backend, doors, gateway, route]), &engine());
     let origin = Origin { kind: "Backend".into(), namespace: "default".into(), name: "mixed".into() };
-    let endpoints =
-        &resolved.model.endpoints[&EndpointsKey { origin, port: 0, transport: Transport::Tcp }].endpoints;
+    let endpoints = &resolved
+        .model
+        .endpoints
+        .get(&EndpointsKey { origin, port: 0, transport: Transport::Tcp })
+        .unwrap()
+        .endpoints;
     let left: Vec<String> = endpoints.iter().map(|endpoint| format!("{:?}", endpoint.address)).collect();
     assert_eq!(left, ["Socket(10.0.0.9:80)", "Socket(127.0.0.2:80)"]);
     let key = |name: &str| ObjectKey::new(Kind::Backend, "default", name);

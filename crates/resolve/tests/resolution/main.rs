@@ -12,6 +12,8 @@ mod cluster;
 #[cfg(test)]
 mod cost;
 #[cfg(test)]
+mod crowd;
+#[cfg(test)]
 mod every_field;
 #[cfg(test)]
 mod examples;

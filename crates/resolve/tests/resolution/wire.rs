@@ -147,7 +147,7 @@ fn authorities_keep_the_objects_that_they_are_of() {
             let mut proxy = Proxy::default();
             assert_eq!(proxy.carry(Arc::clone(&model)), Vec::<String>::new(), "{}", case.name);
             for (key, cluster) in proxy.assembled.clusters.iter() {
-                let (sent, came) = (origins(&model.clusters[key]), origins(cluster));
+                let (sent, came) = (origins(model.clusters.get(key).unwrap()), origins(cluster));
                 assert_eq!(sent, came, "{}: {key}", case.name);
                 seen += came.len();
             }

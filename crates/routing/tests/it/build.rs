@@ -107,8 +107,8 @@ pub(crate) fn listener_of(
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes,
-        grpc_routes: vec![],
+        routes: routes.into(),
+        grpc_routes: Default::default(),
     })
 }
 
@@ -117,12 +117,12 @@ pub(crate) fn listener(routes: Vec<Route>) -> Arc<Listener> {
 }
 
 pub(crate) fn port(listeners: Vec<Arc<Listener>>) -> Port {
-    Port { listeners }
+    Port { listeners: listeners.into() }
 }
 
 pub(crate) fn table(listener: &Arc<Listener>) -> Arc<ListenerTable<()>> {
     let port = PortTable::build(&port(vec![Arc::clone(listener)]), |_, _, _| ());
-    Arc::clone(&port.listeners()[0])
+    Arc::clone(port.listeners()[0])
 }
 
 pub(crate) fn headers(given: &[(&str, &str)]) -> Headers {

@@ -25,7 +25,7 @@ fn call(service: &str, method: &str) -> Match {
 fn listener(http: Vec<Route>, grpc: Vec<Route>) -> Arc<Listener> {
     let shared = |routes: Vec<Route>| routes.into_iter().map(Arc::new).collect();
     let listener = listener_of("web", portcullis_model::ListenerProtocol::Http, "", shared(http));
-    Arc::new(Listener { grpc_routes: shared(grpc), ..Arc::unwrap_or_clone(listener) })
+    Arc::new(Listener { grpc_routes: shared(grpc).into(), ..Arc::unwrap_or_clone(listener) })
 }
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
@@ -205,7 +205,7 @@ proptest! {
         calls in vec(arb_call(), 20),
     ) {
         let of = |routes: Vec<Arc<Route>>| {
-            Arc::new(Listener { grpc_routes: routes, ..Arc::unwrap_or_clone(listener(vec![], vec![])) })
+            Arc::new(Listener { grpc_routes: routes.into(), ..Arc::unwrap_or_clone(listener(vec![], vec![])) })
         };
         let keeps = |(index, _): &(usize, &Arc<Route>)| kept & (1 << index) != 0;
         let some: Vec<_> = before.iter().enumerate().filter(keeps).map(|(_, route)| Arc::clone(route)).collect();
@@ -213,8 +213,8 @@ proptest! {
         let first = PortTable::build(&port(vec![Arc::clone(&old)]), |_, _, _| ());
         let second = first.update(&port(vec![Arc::clone(&new)]), |_, _, _| ());
         for asked in &calls {
-            prop_assert_eq!(found(&first.listeners()[0], asked), best(&old, asked), "{:?}", asked);
-            prop_assert_eq!(found(&second.listeners()[0], asked), best(&new, asked), "{:?}", asked);
+            prop_assert_eq!(found(first.listeners()[0], asked), best(&old, asked), "{:?}", asked);
+            prop_assert_eq!(found(second.listeners()[0], asked), best(&new, asked), "{:?}", asked);
         }
     }
 }

@@ -56,6 +56,32 @@ fn two_listeners(routes: &[Vec<Arc<Route>>; 2]) -> Port {
 proptest! {
     #![proptest_config(cases(150))]
 
+    /// Listeners come, go, and take each other's hostnames, also while the other still has it.
+    #[test]
+    fn updated_ports_choose_the_first_listener_that_fits(versions in vec(vec((0..5_usize, 0..4_usize, 0..4_usize), 1..3), 1..20)) {
+        let protocols = [ListenerProtocol::Http, ListenerProtocol::Https(None), ListenerProtocol::TlsPassthrough(vec![])];
+        let hosts = ["a.com", "b.com", "c.com", "d.com"];
+        let (mut listeners, mut followed) = (vec![None; 5], PortTable::default());
+        for edits in versions {
+            for (at, protocol, host) in edits {
+                let name = format!("l{}", 5 - at);
+                listeners[at] = protocols.get(protocol).map(|it| listener_of(&name, it.clone(), hosts[host], vec![]));
+            }
+            let port = port(listeners.iter().flatten().cloned().collect());
+            followed = followed.update(&port, |_, _, _| ());
+            for host in hosts {
+                for (found, fitting) in [
+                    (followed.listener_for_host(Scheme::Http, host), &protocols[..1]),
+                    (followed.listener_for_host(Scheme::Https, host), &protocols[1..2]),
+                    (followed.listener_for_sni(Some(host)), &protocols[1..]),
+                ] {
+                    let fits = |one: &&Arc<Listener>| one.hostname.to_string() == host && fitting.contains(&one.protocol);
+                    prop_assert_eq!(found.map(|table| table.listener()), port.listeners.iter().find(fits));
+                }
+            }
+        }
+    }
+
     #[test]
     fn updates_equal_builds(edits in vec((0..2_usize, arb_edit()), 1..25), requests in vec(arb_request(), 8)) {
         let mut routes = [Vec::new(), Vec::new()];
@@ -100,7 +126,7 @@ fn a_change_compiles_what_it_touches() {
     routes[1_000] = numbered(1_000, "/new");
     let after = before.update(&with(&routes), count);
     assert_eq!(compiled.get(), 2);
-    assert!(Arc::ptr_eq(&before.listeners()[1], &after.listeners()[1]));
+    assert!(Arc::ptr_eq(before.listeners()[1], after.listeners()[1]));
     let found = |port: &PortTable<()>, line: &str| {
         crate::build::with_request(line, &[], |request| {
             let table = port.listener_for_host(Scheme::Http, request.host).unwrap();
@@ -141,8 +167,8 @@ fn a_moved_listener_is_not_compiled_anew() {
     let (one, two) = (listener("one", "a.com"), listener("two", "b.com"));
     let before = PortTable::build(&port(vec![Arc::clone(&one), Arc::clone(&two)]), |_, _, _| ());
     let after = before.update(&port(vec![two, one]), |_, _, _| panic!("nothing is new"));
-    assert!(Arc::ptr_eq(&before.listeners()[0], &after.listeners()[1]));
-    assert!(Arc::ptr_eq(&before.listeners()[1], &after.listeners()[0]));
+    assert!(Arc::ptr_eq(before.listeners()[0], after.listeners()[1]));
+    assert!(Arc::ptr_eq(before.listeners()[1], after.listeners()[0]));
 }
 
 /// Redirects name the listener's port, so a listener that moves to another is compiled anew.

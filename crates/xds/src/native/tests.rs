@@ -65,8 +65,8 @@ fn listener(routes: Vec<Arc<Route>>) -> Arc<Listener> {
         route_order: RouteOrder::default(),
         access_logs: Arc::new([]),
         tuning: Arc::default(),
-        routes,
-        grpc_routes: Vec::new(),
+        routes: routes.into(),
+        grpc_routes: Default::default(),
     })
 }
 
@@ -80,7 +80,7 @@ fn model(routes: Vec<Arc<Route>>) -> Model {
     let clusters = (0..=ROUTES).map(|n| (cluster(n), Arc::new(Cluster { key: cluster(n), tls: None })));
     let there = (0..=ROUTES).map(|n| (cluster(n).endpoints, endpoints(n, 8080)));
     Model {
-        ports: [(address, Arc::new(Port { listeners: vec![listener(routes)] }))].into(),
+        ports: [(address, Arc::new(Port { listeners: vec![listener(routes)].into() }))].into(),
         fleets: Arc::default(),
         clusters: Arc::new(clusters.collect()),
         endpoints: Arc::new(there.collect()),

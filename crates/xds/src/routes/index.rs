@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, Route};
+use portcullis_model::{HostPattern, Route, SharedList};
 
 /// Routes by each of their hostnames, as they stand in the listener.
 pub(super) struct Index<'r>(HashMap<&'r HostPattern, Vec<&'r Arc<Route>>>);
 
 impl<'r> Index<'r> {
-    pub(super) fn of(routes: &'r [Arc<Route>]) -> Index<'r> {
+    pub(super) fn of(routes: &'r SharedList<Route>) -> Index<'r> {
         let mut index: HashMap<&HostPattern, Vec<&Arc<Route>>> = HashMap::with_capacity(routes.len());
         for route in routes {
             for hostname in &route.hostnames {

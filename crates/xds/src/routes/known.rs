@@ -98,8 +98,8 @@ impl Renewal<'_> {
 fn bare(listener: &Listener) -> Listener {
     Listener {
         protocol: ListenerProtocol::Http,
-        routes: Vec::new(),
-        grpc_routes: Vec::new(),
+        routes: Default::default(),
+        grpc_routes: Default::default(),
         ..listener.clone()
     }
 }

@@ -88,13 +88,17 @@ fn with(listener: &Arc<Listener>, instead: &Instead) -> Arc<Listener> {
     if !routes(listener).any(concerned) {
         return Arc::clone(listener);
     }
-    let mut changed = Listener::clone(listener);
-    for route in changed.routes.iter_mut().chain(&mut changed.grpc_routes).filter(|route| concerned(route)) {
+    let changed = |route: &Arc<Route>| {
+        if !concerned(route) {
+            return Arc::clone(route);
+        }
         let rules = route.rules.iter().filter_map(|rule| match instead.get(&rule.id) {
             Some(other) => other.clone(),
             None => Some(Arc::clone(rule)),
         });
-        *route = Arc::new(Route { rules: rules.collect(), ..Route::clone(route) });
-    }
-    Arc::new(changed)
+        Arc::new(Route { rules: rules.collect(), ..Route::clone(route) })
+    };
+    let [routes, grpc_routes] =
+        [&listener.routes, &listener.grpc_routes].map(|all| all.iter().map(changed).collect());
+    Arc::new(Listener { routes, grpc_routes, ..Listener::clone(listener) })
 }

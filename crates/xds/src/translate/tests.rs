@@ -67,8 +67,8 @@ fn listener(number: u16, path: &str) -> Arc<Listener> {
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes: vec![route(number, path)],
-        grpc_routes: Vec::new(),
+        routes: vec![route(number, path)].into(),
+        grpc_routes: Default::default(),
     })
 }
 
@@ -85,7 +85,7 @@ fn endpoints(number: u16, port: u16) -> Arc<Endpoints> {
 fn model() -> Model {
     let mut model = Model::default();
     for number in 1..=PORTS {
-        model.ports.insert(address(number), Port { listeners: vec![listener(number, "/a")] }.into());
+        model.ports.insert(address(number), Port { listeners: vec![listener(number, "/a")].into() }.into());
         let known = Cluster { key: cluster(number), tls: None };
         Arc::make_mut(&mut model.clusters).insert(cluster(number), Arc::new(known));
         Arc::make_mut(&mut model.endpoints).insert(backend(number), endpoints(number, 8080));
@@ -110,7 +110,7 @@ fn what_a_change_does_not_touch_is_not_encoded_again() {
     assert_eq!(encoded(&mut translator, &model), 0);
     Arc::make_mut(&mut model.endpoints).insert(backend(2), endpoints(2, 8081));
     assert_eq!(encoded(&mut translator, &model), 1, "the endpoints");
-    model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")] }.into());
+    model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")].into() }.into());
     assert_eq!(encoded(&mut translator, &model), 2, "the listener, and the table of its routes");
     Arc::make_mut(&mut model.clusters).insert(cluster(4), Arc::new(Cluster { key: cluster(4), tls: None }));
     assert_eq!(encoded(&mut translator, &model), 1, "the cluster");
@@ -132,7 +132,7 @@ fn what_is_kept_is_what_would_be_made() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
     translator.update(&Arc::new(model.clone()));
-    model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")] }.into());
+    model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")].into() }.into());
     model.ports.remove(&address(1));
     Arc::make_mut(&mut model.endpoints).insert(backend(2), endpoints(2, 8081));
     keeps_what_would_be_made(&mut translator, &model);
@@ -164,7 +164,7 @@ fn a_backend_that_comes_to_speak_tls_is_shown_a_certificate() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
     let shown = Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
-    model.ports.insert(address(1), Port { listeners: vec![Arc::new(shown)] }.into());
+    model.ports.insert(address(1), Port { listeners: vec![Arc::new(shown)].into() }.into());
     let own = certificate(2);
     for tls in [None, Some(tls(None)), Some(tls(Some(&own))), Some(tls(None)), None] {
         let spoken = Cluster { key: cluster(1), tls: tls.map(Arc::new) };

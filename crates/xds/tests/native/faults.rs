@@ -175,7 +175,7 @@ fn endpoints_wait_for_nothing() {
     assert_eq!(assembly.apply(ResourceType::NativeEndpoints, vec![nowhere], &[]), []);
     let after = assembly.model().unwrap();
     assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
-    assert_eq!(after.endpoints[&key].endpoints, []);
+    assert_eq!(after.endpoints.get(&key).unwrap().endpoints, []);
     assert!(Arc::ptr_eq(&after.clusters, &before.clusters));
     assert_eq!(after.ports, before.ports);
 }

@@ -79,7 +79,8 @@ proptest! {
     ) {
         let (model, resources) = one.get(&MODELS);
         let mut moved = Model::clone(model);
-        Arc::make_mut(&mut moved.endpoints).values_mut().for_each(|all| Arc::make_mut(all).endpoints.clear());
+        let emptied = moved.endpoints.keys().map(|key| portcullis_model::Endpoints { key: key.clone(), endpoints: vec![] });
+        moved.endpoints = Arc::new(emptied.map(|none| (none.key.clone(), Arc::new(none))).collect());
         let mut backends = [resources.clone(), written(&Arc::new(moved)), other.get(&MODELS).1.clone()].concat();
         backends.retain(|(kind, _)| matches!(kind, ResourceType::NativeCluster | ResourceType::NativeEndpoints));
         prop_assume!(!backends.is_empty());

@@ -119,13 +119,11 @@ fn change_a_rule(model: &mut Model) -> String {
     rules[0] = Arc::new(rule);
     let changed = Arc::new(Route { rules, ..Route::clone(&first) });
     for port in model.ports.values_mut() {
-        for listener in &mut Arc::make_mut(port).listeners {
-            if listener.routes.iter().any(|route| Arc::ptr_eq(route, &first)) {
-                let routes = &mut Arc::make_mut(listener).routes;
-                routes
-                    .iter_mut()
-                    .filter(|route| **route == first)
-                    .for_each(|route| *route = Arc::clone(&changed));
+        for (index, listener) in port.listeners.clone().iter().enumerate() {
+            if let Some(at) = listener.routes.iter().position(|route| Arc::ptr_eq(route, &first)) {
+                let mut listener = Arc::clone(listener);
+                Arc::make_mut(&mut listener).routes.replace(at, Arc::clone(&changed));
+                Arc::make_mut(port).listeners.replace(index, listener);
             }
         }
     }

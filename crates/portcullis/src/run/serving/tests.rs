@@ -60,13 +60,13 @@ fn listener(
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes: vec![Arc::new(route)],
-        grpc_routes: Vec::new(),
+        routes: vec![Arc::new(route)].into(),
+        grpc_routes: Default::default(),
     })
 }
 
 fn model(addresses: &[IpAddr], listeners: Vec<Arc<Listener>>) -> Model {
-    let port = Arc::new(Port { listeners });
+    let port = Arc::new(Port { listeners: listeners.into() });
     let ports: BTreeMap<_, _> =
         addresses.iter().map(|ip| (BindAddress::tcp(*ip, 80), Arc::clone(&port))).collect();
     let endpoints = ["a", "b"].map(|name| {
@@ -75,7 +75,7 @@ fn model(addresses: &[IpAddr], listeners: Vec<Arc<Listener>>) -> Model {
         let endpoints = vec![Endpoint::ready(address)];
         (key.clone(), Arc::new(Endpoints { key, endpoints }))
     });
-    Model { ports, endpoints: Arc::new(BTreeMap::from(endpoints)), ..Model::default() }
+    Model { ports, endpoints: Arc::new(BTreeMap::from(endpoints).into()), ..Model::default() }
 }
 
 fn commands(model: &Model) -> Vec<String> {

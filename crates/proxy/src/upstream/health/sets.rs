@@ -56,9 +56,9 @@ impl EndpointSets {
         Arc::clone(sets.entry_ref(key).or_insert_with(new))
     }
 
-    /// Forgets those that nobody holds.
-    pub(crate) fn sweep(&self) {
-        self.sets().retain(|_, set| Arc::strong_count(set) > 1);
+    /// Forgets those of a backend that no rule leads to any more.
+    pub(crate) fn forget(&self, key: &EndpointsKey) {
+        self.sets().remove(key);
     }
 
     /// How often endpoints were shut out, and how often one was not because too few would have been left.

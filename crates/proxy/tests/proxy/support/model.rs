@@ -174,7 +174,9 @@ impl Gateway {
         let mut gateway = self.http(hostname, http);
         let listener = gateway.listeners.pop().unwrap();
         let grpc_routes = vec![grpc.route()];
-        gateway.listeners.push(Arc::new(Listener { grpc_routes, ..Arc::unwrap_or_clone(listener) }));
+        gateway
+            .listeners
+            .push(Arc::new(Listener { grpc_routes: grpc_routes.into(), ..Arc::unwrap_or_clone(listener) }));
         gateway
     }
 
@@ -191,8 +193,8 @@ impl Gateway {
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),
-            routes: vec![rules.route()],
-            grpc_routes: Vec::new(),
+            routes: vec![rules.route()].into(),
+            grpc_routes: Default::default(),
         }));
         self
     }
@@ -200,7 +202,7 @@ impl Gateway {
     /// A listener below HTTP.
     pub(crate) fn below(self, hostname: &str, protocol: ListenerProtocol) -> Gateway {
         let mut gateway = self.listener(hostname, protocol, Rules::new());
-        Arc::make_mut(gateway.listeners.last_mut().unwrap()).routes.clear();
+        Arc::make_mut(gateway.listeners.last_mut().unwrap()).routes = Default::default();
         gateway
     }
 
@@ -259,7 +261,7 @@ impl Gateway {
         let mut model = Model::default();
         let first = self.instead.unwrap_or(Ipv4Addr::LOCALHOST.into());
         for transport in [Transport::Tcp, Transport::Udp] {
-            let all = Port { listeners: self.listeners.clone() };
+            let all = Port { listeners: self.listeners.clone().into() };
             let carried = |one: &Arc<Listener>| one.protocol.transports().contains(&transport);
             if !all.listeners.iter().any(carried) {
                 continue;
@@ -267,7 +269,9 @@ impl Gateway {
             let port = if all.speaks_quic() {
                 Arc::new(all)
             } else {
-                Arc::new(Port { listeners: all.listeners.into_iter().filter(carried).collect() })
+                Arc::new(Port {
+                    listeners: all.listeners.iter().filter(|one| carried(one)).cloned().collect(),
+                })
             };
             for ip in self.also.iter().copied().chain([first]) {
                 model.ports.insert(BindAddress { ip, port: 0, transport }, Arc::clone(&port));

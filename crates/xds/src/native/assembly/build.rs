@@ -80,8 +80,8 @@ impl<'a> Builder<'a> {
         endpoints: BTreeMap<portcullis_model::EndpointsKey, Arc<portcullis_model::Endpoints>>,
     ) -> Arc<Model> {
         let before = self.before.map(|complete| &complete.model);
-        let clusters = kept(before.map(|model| &model.clusters), clusters);
-        let endpoints = kept(before.map(|model| &model.endpoints), endpoints);
+        let clusters = kept(before.map(|model| &model.clusters), clusters.into());
+        let endpoints = kept(before.map(|model| &model.endpoints), endpoints.into());
         match before {
             Some(model)
                 if model.ports == ports
@@ -115,7 +115,7 @@ impl<'a> Builder<'a> {
             self.listeners.insert(Arc::clone(name), Arc::clone(&listener));
             listeners.push(listener);
         }
-        Ok(Port { listeners })
+        Ok(Port { listeners: listeners.into() })
     }
 
     fn listener(
@@ -161,8 +161,8 @@ impl<'a> Builder<'a> {
             route_order: body.route_order,
             access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
             tuning: Arc::clone(&body.tuning),
-            routes,
-            grpc_routes,
+            routes: routes.into(),
+            grpc_routes: grpc_routes.into(),
         })
     }
 

@@ -131,12 +131,12 @@ pub(in crate::server) fn table(all: &[Like]) -> Arc<Resource> {
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
-        routes: routes(all),
-        grpc_routes: Vec::new(),
+        routes: routes(all).into(),
+        grpc_routes: Default::default(),
     };
     let mut model = Model::default();
     let address = BindAddress { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 80, transport: Transport::Tcp };
-    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)] }));
+    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)].into() }));
     for key in all.iter().filter_map(|like| backend(*like)).map(|name| cluster(&name)) {
         let known = Arc::new(Cluster { key: key.clone(), tls: None });
         Arc::make_mut(&mut model.clusters).insert(key, known);

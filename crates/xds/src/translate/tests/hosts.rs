@@ -11,8 +11,8 @@ fn for_hosts(number: u16, path: &str, hostnames: &[&str]) -> Arc<Route> {
 
 /// A model whose first port alone is there, with these routes.
 fn with_routes(model: &mut Model, routes: Vec<Arc<Route>>) {
-    let routed = Listener { routes, ..Listener::clone(&listener(1, "/a")) };
-    model.ports = [(address(1), Port { listeners: vec![Arc::new(routed)] }.into())].into();
+    let routed = Listener { routes: routes.into(), ..Listener::clone(&listener(1, "/a")) };
+    model.ports = [(address(1), Port { listeners: vec![Arc::new(routed)].into() }.into())].into();
 }
 
 /// How many virtual hosts are made for a model; what comes of it is what would be made afresh.
@@ -55,11 +55,11 @@ fn virtual_hosts_follow_their_listener() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
     with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
     assert_eq!(made(&mut translator, &model), 3);
-    let served = |model: &Model| Listener::clone(&model.ports[&address(1)].listeners[0]);
+    let served = |model: &Model| Listener::clone(model.ports[&address(1)].listeners.first().unwrap());
     let (one, other) = (certificate(1), certificate(2));
     for (certificate, all) in [(&one, 3), (&one, 0), (&other, 3)] {
         let shown = Listener { client_certificate: Some(Arc::clone(certificate)), ..served(&model) };
-        model.ports = [(address(1), Port { listeners: vec![Arc::new(shown)] }.into())].into();
+        model.ports = [(address(1), Port { listeners: vec![Arc::new(shown)].into() }.into())].into();
         assert_eq!(made(&mut translator, &model), all);
     }
 }

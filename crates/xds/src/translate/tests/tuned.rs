@@ -9,7 +9,7 @@ use super::*;
 fn shown(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
     let mut model = model();
     let tuned = Listener { tuning: Arc::new(tuning), ..Listener::clone(&listener(1, "/a")) };
-    model.ports = [(address(1), Port { listeners: vec![Arc::new(tuned)] }.into())].into();
+    model.ports = [(address(1), Port { listeners: vec![Arc::new(tuned)].into() }.into())].into();
     let snapshot = translator.update(&Arc::new(model)).clone();
     let first = |kind| {
         let shown = snapshot.of(kind).map(|resource| resource.json().expect("it can be shown"));

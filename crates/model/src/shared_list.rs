@@ -1,0 +1,133 @@
+//! A list whose versions share what they have in common.
+//!
+//! It is our own for the sake of [`SharedList::since`], which must see what two versions share.
+
+mod difference;
+mod iter;
+mod node;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Serialize, Serializer};
+
+pub use difference::Difference;
+pub use iter::Items;
+use node::Node;
+
+/// A list of shared items. A copy costs nothing; a change, and finding it again, costs the logarithm of the length.
+pub struct SharedList<T> {
+    /// No node is empty.
+    root: Option<Arc<Node<T>>>,
+}
+
+impl<T> SharedList<T> {
+    /// An empty one.
+    #[must_use]
+    pub const fn new() -> Self {
+        SharedList { root: None }
+    }
+
+    /// How many items there are.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.root.as_ref().map_or(0, |root| root.len())
+    }
+
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.root.is_none()
+    }
+
+    /// The items in order.
+    #[must_use]
+    pub fn iter(&self) -> Items<'_, T> {
+        Items::of(self.root.as_deref())
+    }
+
+    /// The first item.
+    #[must_use]
+    pub fn first(&self) -> Option<&Arc<T>> {
+        self.root.as_ref()?.first()
+    }
+
+    /// The item at a place.
+    #[must_use]
+    pub fn get(&self, index: usize) -> Option<&Arc<T>> {
+        self.root.as_ref()?.run_from(index).first()
+    }
+
+    /// The place of an item in a sorted list, as [`slice::binary_search_by`] finds it.
+    ///
+    /// # Errors
+    /// With the place where it would be.
+    pub fn search(&self, order: impl Fn(&T) -> Ordering) -> Result<usize, usize> {
+        self.root.as_ref().map_or(Err(0), |root| root.search(&order))
+    }
+
+    /// Adds an item before the one at a place; at the end if there is none.
+    pub fn insert(&mut self, index: usize, item: Arc<T>) {
+        let Some(root) = &mut self.root else {
+            self.root = Some(Arc::new(Node::Leaf(vec![item])));
+            return;
+        };
+        if let Some(half) = Arc::make_mut(root).insert(index, item) {
+            *root = Arc::new(Node::branch(vec![Arc::clone(root), Arc::new(half)]));
+        }
+    }
+
+    /// Puts an item instead of the one at a place, if there is one.
+    pub fn replace(&mut self, index: usize, item: Arc<T>) {
+        if let Some(root) = &mut self.root {
+            Arc::make_mut(root).replace(index, item);
+        }
+    }
+
+    /// Removes the item at a place, if there is one.
+    pub fn remove(&mut self, index: usize) {
+        let Some(root) = self.root.as_mut().filter(|root| index < root.len()) else { return };
+        Arc::make_mut(root).remove(index);
+        while let [only] = root.children() {
+            *root = Arc::clone(only);
+        }
+        self.root.take_if(|root| root.len() == 0);
+    }
+
+    /// Has an item, or none, where [`SharedList::search`] has led.
+    pub fn set(&mut self, place: Result<usize, usize>, item: Option<Arc<T>>) {
+        match (place, item) {
+            (Ok(index), Some(item)) => self.replace(index, item),
+            (Ok(index), None) => self.remove(index),
+            (Err(index), Some(item)) => self.insert(index, item),
+            (Err(_), None) => {}
+        }
+    }
+}
+
+impl<T> Default for SharedList<T> {
+    fn default() -> Self {
+        SharedList::new()
+    }
+}
+
+impl<T> Clone for SharedList<T> {
+    fn clone(&self) -> Self {
+        SharedList { root: self.root.clone() }
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for SharedList<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self).finish()
+    }
+}
+
+impl<T: Serialize> Serialize for SharedList<T> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(self)
+    }
+}

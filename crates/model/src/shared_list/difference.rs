@@ -1,0 +1,92 @@
+//! Comparing two lists without a look into the nodes that they share.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::node::Node;
+use super::{Items, SharedList};
+
+/// The allocations that only one of two lists has, each in the order of its list.
+#[derive(Debug)]
+pub struct Difference<T> {
+    /// Those of the earlier one.
+    pub gone: Vec<Arc<T>>,
+    /// Those of the later one.
+    pub new: Vec<Arc<T>>,
+}
+
+impl<T> SharedList<T> {
+    /// What has gone and come since an earlier list; neither may have an allocation twice. Where one was made of the
+    /// other, this costs what the changes have cost; otherwise a comparison of pointers for each item.
+    #[must_use]
+    pub fn since(&self, earlier: &SharedList<T>) -> Difference<T> {
+        let height = |list: &SharedList<T>| list.root.as_ref().map_or(0, |root| root.height());
+        between((earlier.root.as_slice(), height(earlier)), (self.root.as_slice(), height(self)))
+    }
+}
+
+/// Nodes of one height, and that height.
+type Level<'l, T> = (&'l [Arc<Node<T>>], usize);
+
+fn between<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, T>) -> Difference<T> {
+    if old_height > new_height {
+        return between((&within(old, Node::children), old_height - 1), (new, new_height));
+    }
+    if new_height > old_height {
+        return between((old, old_height), (&within(new, Node::children), new_height - 1));
+    }
+    let [old, new] = unshared(old, new);
+    if old.is_empty() && new.is_empty() {
+        return Difference { gone: Vec::new(), new: Vec::new() };
+    }
+    if let Some(below) = old_height.checked_sub(1) {
+        return between((&within(&old, Node::children), below), (&within(&new, Node::children), below));
+    }
+    let [gone, new] = unshared(&within(&old, Node::items), &within(&new, Node::items)).map(Cow::into_owned);
+    Difference { gone, new }
+}
+
+fn within<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -> &[P]) -> Cow<'_, [P]> {
+    match nodes {
+        [only] => Cow::Borrowed(parts(only)),
+        _ => nodes.iter().flat_map(|node| parts(node)).cloned().collect(),
+    }
+}
+
+fn unshared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
+    let same = |pair: &(&Arc<P>, &Arc<P>)| Arc::ptr_eq(pair.0, pair.1);
+    let head = old.iter().zip(new).take_while(same).count();
+    let [old, new] = [old, new].map(|parts| parts.get(head..).unwrap_or_default());
+    let tail = old.iter().rev().zip(new.iter().rev()).take_while(same).count();
+    let [old, new] = [old, new].map(|parts| parts.get(..parts.len() - tail).unwrap_or_default());
+    if old.is_empty() || new.is_empty() || (old.len(), new.len()) == (1, 1) {
+        return [Cow::Borrowed(old), Cow::Borrowed(new)];
+    }
+    [(old, new), (new, old)].map(|(parts, others)| {
+        let mut others: Vec<*const P> = others.iter().map(Arc::as_ptr).collect();
+        others.sort_unstable();
+        parts.iter().filter(|part| others.binary_search(&Arc::as_ptr(part)).is_err()).cloned().collect()
+    })
+}
+
+impl<T: PartialEq> PartialEq for SharedList<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len() == other.len() && self.root.iter().zip(&other.root).all(equal)
+    }
+}
+
+impl<T: Eq> Eq for SharedList<T> {}
+
+/// Of nodes that are equally long.
+fn equal<T: PartialEq>((one, other): (&Arc<Node<T>>, &Arc<Node<T>>)) -> bool {
+    if Arc::ptr_eq(one, other) {
+        return true;
+    }
+    let pairs = || one.children().iter().zip(other.children());
+    if pairs().next().is_some() && pairs().all(|(one, other)| one.len() == other.len()) {
+        return pairs().all(equal);
+    }
+    Items::of(Some(one))
+        .zip(Items::of(Some(other)))
+        .all(|(one, other)| Arc::ptr_eq(one, other) || one == other)
+}

@@ -1,0 +1,117 @@
+//! An ordered map whose versions share what they have in common.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use crate::{Difference, SharedList};
+
+/// An ordered map with the costs of a [`SharedList`].
+#[derive(Clone, PartialEq, Eq)]
+pub struct SharedMap<K, V>(SharedList<(K, V)>);
+
+impl<K, V> SharedMap<K, V> {
+    /// How many entries there are.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The entries in the order of their keys.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.0.iter().map(|entry| (&entry.0, &entry.1))
+    }
+
+    /// The keys in order.
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.0.iter().map(|entry| &entry.0)
+    }
+
+    /// The values in the order of their keys.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.0.iter().map(|entry| &entry.1)
+    }
+}
+
+impl<K: Ord, V> SharedMap<K, V> {
+    fn place(&self, key: &K) -> Result<usize, usize> {
+        self.0.search(|(other, _)| other.cmp(key))
+    }
+
+    fn at(&self, place: Result<usize, usize>) -> Option<&V> {
+        self.0.get(place.ok()?).map(|entry| &entry.1)
+    }
+
+    /// The value of a key.
+    pub fn get(&self, key: &K) -> Option<&V> {
+        self.at(self.place(key))
+    }
+
+    /// Whether a key has a value.
+    pub fn contains_key(&self, key: &K) -> bool {
+        self.place(key).is_ok()
+    }
+
+    /// Gives a key a value.
+    pub fn insert(&mut self, key: K, value: V) {
+        self.update(key, |_| Some(value));
+    }
+
+    /// Gives a key the value, or none, that is made of the one that it has.
+    pub fn update(&mut self, key: K, make: impl FnOnce(Option<&V>) -> Option<V>) {
+        let place = self.place(&key);
+        let entry = make(self.at(place)).map(|value| Arc::new((key, value)));
+        self.0.set(place, entry);
+    }
+}
+
+impl<K: Ord, V> SharedMap<K, Arc<V>> {
+    /// The entries that an earlier map does not have, or has with another allocation.
+    #[must_use]
+    pub fn changed_since(&self, earlier: &Self) -> Vec<Arc<(K, Arc<V>)>> {
+        let Difference { gone, mut new } = self.0.since(&earlier.0);
+        let mut gone = gone.iter().peekable();
+        new.retain(|entry| {
+            let same = |old: &&Arc<(K, Arc<V>)>| Arc::ptr_eq(&old.1, &entry.1) && old.0 == entry.0;
+            while gone.next_if(|old| !same(old) && old.0 < entry.0).is_some() {}
+            gone.next_if(same).is_none()
+        });
+        new
+    }
+}
+
+impl<K, V> Default for SharedMap<K, V> {
+    fn default() -> Self {
+        SharedMap(SharedList::new())
+    }
+}
+
+impl<K, V> From<BTreeMap<K, V>> for SharedMap<K, V> {
+    fn from(entries: BTreeMap<K, V>) -> Self {
+        SharedMap(entries.into_iter().map(Arc::new).collect())
+    }
+}
+
+impl<K: Ord, V> FromIterator<(K, V)> for SharedMap<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        BTreeMap::from_iter(entries).into()
+    }
+}
+
+impl<K: Ord, V> Extend<(K, V)> for SharedMap<K, V> {
+    fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, entries: I) {
+        entries.into_iter().for_each(|(key, value)| self.insert(key, value));
+    }
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for SharedMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}

@@ -1,0 +1,78 @@
+//! A few listeners that stand for the thousands of a port, where it is asked what is spoken there and what is logged.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_model::{AccessLog, Certificate, Listener, ListenerChange, Port};
+
+/// The protocol, the logs, and the certificate that is shown to those who collect them.
+fn sort(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certificate>) {
+    (listener.protocol.as_str(), &listener.access_logs, listener.client_certificate.as_ref().map(Arc::as_ptr))
+}
+
+/// A port with one listener of each sort, its first one first. All are looked at only where the changes bring a new sort or
+/// take a sample away.
+pub(super) fn samples(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
+    let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
+    followed(before, changes).filter(|samples| first(samples) == first(port)).unwrap_or_else(|| {
+        let mut seen = BTreeSet::new();
+        Port { listeners: port.listeners.iter().filter(|one| seen.insert(sort(one))).cloned().collect() }
+    })
+}
+
+fn followed(before: &Port, changes: &[ListenerChange]) -> Option<Port> {
+    let mut listeners = before.listeners.clone();
+    for ListenerChange { old, new } in changes {
+        let was = old.as_ref().and_then(|old| listeners.iter().position(|sample| Arc::ptr_eq(sample, old)));
+        let is = new.as_ref().map(|new| (listeners.iter().position(|sample| sort(sample) == sort(new)), new));
+        match (was, is) {
+            (Some(was), Some((Some(is), new))) if was == is => listeners.replace(is, Arc::clone(new)),
+            (None, None | Some((Some(_), _))) => {}
+            _ => return None,
+        }
+    }
+    Some(Port { listeners })
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_model::{HostPattern, ListenerId, ListenerProtocol, Origin, SharedList};
+
+    use super::*;
+
+    fn listener(name: usize, protocol: ListenerProtocol) -> Arc<Listener> {
+        let gateway = Origin { kind: "Gateway".into(), namespace: "n".into(), name: "gw".into() };
+        Arc::new(Listener {
+            id: ListenerId { gateway: gateway.clone(), owner: gateway, name: name.to_string().into() },
+            port: 443,
+            hostname: HostPattern::Any,
+            protocol,
+            filters: Default::default(),
+            client_certificate: None,
+            route_order: Default::default(),
+            access_logs: Arc::default(),
+            tuning: Arc::default(),
+            routes: SharedList::new(),
+            grpc_routes: SharedList::new(),
+        })
+    }
+
+    /// From any port of three listeners to any other.
+    #[test]
+    fn samples_are_listeners_of_the_port_and_of_all_its_sorts() {
+        let protocols = [ListenerProtocol::Http, ListenerProtocol::Http, ListenerProtocol::Http3(None)];
+        let forms = [0, 1, 2].map(|name| protocols.clone().map(|protocol| listener(name, protocol)));
+        let port = |code: usize| Port {
+            listeners: (0..3).filter_map(|name| forms[name].get((code >> (2 * name)) & 3)).cloned().collect(),
+        };
+        for (old, new) in (0..64 * 64).map(|code| (port(code / 64), port(code % 64))) {
+            let before = samples(&old, &Port::default(), &old.since(&Port::default()));
+            let after = samples(&new, &before, &new.since(&old)).listeners;
+            assert!(after.since(&new.listeners).new.is_empty());
+            assert_eq!(after.first(), new.listeners.first());
+            assert!(
+                new.listeners.iter().all(|one| after.iter().filter(|it| sort(it) == sort(one)).count() == 1)
+            );
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! What is kept for each listener of a port, of which there may be thousands.
+
+use std::sync::Arc;
+
+use portcullis_model::ListenerId;
+
+use crate::keyed::Keyed;
+use crate::sharded::Shards;
+
+/// Values by listener, found by one hash. A copy costs nothing, and shares what is not changed in it.
+pub struct ByListener<V>(Shards<Arc<(ListenerId, V)>>);
+
+impl<V> Keyed for Arc<(ListenerId, V)> {
+    type Key = ListenerId;
+
+    fn key(&self) -> &ListenerId {
+        &self.0
+    }
+}
+
+impl<V> ByListener<V> {
+    /// Whether no listener has a value.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.len() == 0
+    }
+
+    /// The value of a listener.
+    #[must_use]
+    pub fn get(&self, id: &ListenerId) -> Option<&V> {
+        if self.is_empty() { None } else { self.0.get(id).map(|entry| &entry.1) }
+    }
+
+    /// Gives a listener a value, or none.
+    pub fn set(&mut self, id: &ListenerId, value: Option<V>) {
+        match value.map(|value| Arc::new((id.clone(), value))) {
+            Some(entry) => match self.0.get_mut(id) {
+                Some(known) => *known = entry,
+                None => self.0.insert(entry),
+            },
+            None if self.get(id).is_some() => self.0.remove(id),
+            None => {}
+        }
+    }
+}
+
+impl<V> Default for ByListener<V> {
+    fn default() -> Self {
+        ByListener(Shards::default())
+    }
+}
+
+impl<V> Clone for ByListener<V> {
+    fn clone(&self) -> Self {
+        ByListener(self.0.clone())
+    }
+}

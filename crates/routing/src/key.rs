@@ -1,0 +1,50 @@
+//! The bytes of a host or a path, as tables hold them.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// What fits into 32 bytes beside the length and the tag.
+const SHORT: usize = 30;
+
+/// A key's bytes. Short ones lie beside their value, so that comparing them costs no further access to memory. A copy
+/// never allocates: a change copies the keys of a whole shard.
+#[derive(Clone)]
+pub(crate) enum Key {
+    Short(u8, [u8; SHORT]),
+    Long(Arc<[u8]>),
+}
+
+impl From<&[u8]> for Key {
+    fn from(bytes: &[u8]) -> Key {
+        let mut short = [0; SHORT];
+        let (Some(place), Ok(len)) = (short.get_mut(..bytes.len()), u8::try_from(bytes.len())) else {
+            return Key::Long(bytes.into());
+        };
+        place.copy_from_slice(bytes);
+        Key::Short(len, short)
+    }
+}
+
+impl Deref for Key {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Key::Short(len, bytes) => bytes.get(..usize::from(*len)).unwrap_or(bytes),
+            Key::Long(bytes) => bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_of_any_length_is_its_bytes() {
+        let bytes: Vec<u8> = (1..=255).cycle().take(300).collect();
+        (0..300).for_each(|len| assert_eq!(*Key::from(&bytes[..len]), bytes[..len]));
+        assert_eq!(size_of::<Key>(), 32);
+    }
+}
