@@ -6,6 +6,7 @@ mod cluster;
 mod conformance;
 mod descriptors;
 mod fuzz;
+mod instructions;
 mod measure;
 mod mutants;
 mod process;
@@ -38,6 +39,8 @@ enum Task {
     Cluster(cluster::Options),
     /// Runs the official Gateway API conformance suite in a fresh cluster.
     Conformance(conformance::Options),
+    /// Counts the instructions of the hottest paths and of changes, and compares them with those recorded.
+    Instructions(instructions::Options),
     /// Fuzzes every target for a while.
     Fuzz(fuzz::Options),
     /// Changes the code in small ways and asks whether a test notices.
@@ -52,6 +55,7 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&options),
         Task::Cluster(options) => cluster::run(&options),
         Task::Conformance(options) => conformance::run(&options),
+        Task::Instructions(options) => instructions::run(&options),
         Task::Fuzz(options) => fuzz::run(&options),
         Task::Mutants(options) => mutants::run(&options),
     };

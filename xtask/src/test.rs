@@ -2,9 +2,9 @@
 
 mod failures;
 
-use crate::conformance;
 use crate::process::{self, Failure, step};
 use crate::tools::{self, CHROMIUM, CURL, GO, H2LOAD, IP, NC, OPENSSL};
+use crate::{conformance, instructions};
 
 /// The version of cargo-deny that judges licences, bans and sources.
 const CARGO_DENY: &str = "0.20.2";
@@ -54,6 +54,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     step("release build", || {
         process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
     })?;
+    step("instruction counts", || instructions::run(&instructions::Options::default()))?;
     if portcullis_cluster_testing::is_possible() {
         step("official conformance suite", || conformance::run(&conformance::Options::default()))?;
     }

@@ -22,6 +22,8 @@ pub(crate) const GO: Tool = Tool { program: "go", package: "golang-go" };
 pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
 /// For datagrams in examples.
 pub(crate) const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
+/// For counting instructions.
+pub(crate) const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind" };
 /// For TLS handshakes in tests.
 pub(crate) const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
 /// A browser.

@@ -23,12 +23,13 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that only test; nothing builds on them.
-const TESTS: [&str; 6] = [
+const TESTS: [&str; 7] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
     "portcullis-fuzzing",
     "portcullis-golang",
+    "portcullis-instructions",
     "portcullis-referee",
 ];
 

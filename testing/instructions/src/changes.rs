@@ -1,0 +1,80 @@
+//! One object changes among many.
+
+use portcullis_api::Object;
+use portcullis_store::Change;
+
+use crate::counter::{self, ensure};
+use crate::objects::{self, Layout};
+use crate::product::{Product, listen};
+use crate::{Outcome, lookups};
+
+/// Changes of which the mean is taken: enough that the seeds of hashes do not show.
+const TIMES: usize = 300;
+/// A prime: its multiples spread the changes over all objects.
+const STRIDE: usize = 7_919;
+/// Where endpoints are; no request goes there.
+const PORT: usize = 20_000;
+
+/// Makes an object of its number and generation.
+type Make<'m> = &'m dyn Fn(usize, usize) -> Outcome<Object>;
+
+pub(crate) fn of_routes(layout: Layout, size: usize) -> Outcome {
+    let route = |number, generation| objects::route(layout, number, generation);
+    let slice = |number, generation| objects::slice(number, PORT + generation);
+    let (services, among) = if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") };
+    let mut all = (0..size).map(|number| route(number, 1)).collect::<Outcome<Vec<_>>>()?;
+    for number in 0..services {
+        all.extend([objects::service(number)?, slice(number, 1)?]);
+    }
+    let (edited, turned, moved) = (edits(size, &route)?, turnover(size, &route)?, edits(services, &slice)?);
+    let mut product = Product::start(all, None)?;
+    let lookups = lookups::Lookups::of(product.model(), layout, size)?;
+    counter::begin()?;
+    lookups.count(&format!("lookup, {among}"))?;
+    if size > 1 {
+        product.count(&format!("route edited, {among}"), edited)?;
+        product.count(&format!("route removed or added, {among}"), turned)?;
+    }
+    if services > 1 {
+        product.count("endpoint of a Service replaced", moved)?;
+    }
+    end()
+}
+
+pub(crate) fn of_sets(size: usize) -> Outcome {
+    let ((reserved, port), key) = (listen()?, rcgen::KeyPair::generate()?);
+    let route = |number, generation| objects::route(Layout::Sets, number, generation);
+    let set = |number, generation| objects::set(port, number, generation);
+    let mut all = vec![objects::service(0)?, objects::slice(0, PORT)?];
+    for number in 0..size {
+        all.extend([set(number, 1)?, objects::secret(number, &key)?, route(number, 1)?]);
+    }
+    let (edited, turned, routed) = (edits(size, &set)?, turnover(size, &set)?, edits(size, &route)?);
+    let mut product = Product::start(all, Some(reserved))?;
+    let listeners = product.model().ports.values().flat_map(|port| &port.listeners);
+    ensure(listeners.filter_map(|one| one.protocol.tls()).count() == size, "not all sets are served")?;
+    counter::begin()?;
+    product.count("ListenerSet edited", edited)?;
+    product.count("ListenerSet removed or added", turned)?;
+    product.count("ListenerSet's route edited", routed)?;
+    end()
+}
+
+/// Ends without dropping everything, which under callgrind takes longer than what was counted.
+fn end() -> ! {
+    std::process::exit(0)
+}
+
+fn edits(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
+    (1..=TIMES).map(|step| make(step * STRIDE % size, step + 1).map(Change::Put)).collect()
+}
+
+/// Objects go and come again.
+fn turnover(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
+    let mut changes = Vec::new();
+    for step in 1..=TIMES / 2 {
+        let object = make(step * STRIDE % size, 1)?;
+        changes.extend([Change::Remove(object.key()), Change::Put(object)]);
+    }
+    Ok(changes)
+}

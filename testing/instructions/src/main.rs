@@ -1,0 +1,36 @@
+//! The work whose instructions `cargo xtask instructions` counts: `instructions SCENARIO SIZE`, under callgrind.
+//!
+//! Read in this order: `counter` (how callgrind is told what counts), `product` (store, resolution and proxy), `objects`
+//! (what they are given), and the scenarios: `codec`, `lookups`, `requests`, `changes`.
+#![forbid(unsafe_code)]
+
+mod changes;
+mod codec;
+mod counter;
+mod lookups;
+mod objects;
+mod product;
+mod requests;
+mod wire;
+
+use objects::Layout;
+
+/// That of the product.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+fn main() -> Outcome {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let [scenario, size] = arguments.as_slice() else { return Err("run `cargo xtask instructions`".into()) };
+    let size = size.parse()?;
+    match scenario.as_str() {
+        "codec" => codec::run(),
+        "requests" => requests::run(),
+        "paths" => changes::of_routes(Layout::Paths, size),
+        "hosts" => changes::of_routes(Layout::Hosts, size),
+        "sets" => changes::of_sets(size),
+        other => Err(format!("there is no scenario {other}").into()),
+    }
+}

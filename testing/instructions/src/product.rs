@@ -1,0 +1,83 @@
+//! A store, its resolution and a proxy of one worker, with a client.
+
+use std::io::Write;
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::sync::Arc;
+
+use portcullis_api::Object;
+use portcullis_model::Model;
+use portcullis_proxy::{Inherited, Proxy, ProxyHandle, ProxyOptions};
+use portcullis_resolve::{Engine, Resolver};
+use portcullis_store::{Change, Store};
+
+use crate::counter::{ensure, report, toggled};
+use crate::{Outcome, objects, wire};
+
+pub(crate) struct Product {
+    store: Store,
+    resolver: Resolver,
+    proxy: ProxyHandle,
+    pub(crate) client: TcpStream,
+}
+
+/// A socket at a port that was free, and that port.
+pub(crate) fn listen() -> Outcome<(TcpListener, u16)> {
+    let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let port = socket.local_addr()?.port();
+    Ok((socket, port))
+}
+
+impl Product {
+    /// Serves a Gateway with these objects. A socket that has kept a port free for them is closed in time.
+    pub(crate) fn start(objects: Vec<Object>, reserved: Option<TcpListener>) -> Outcome<Product> {
+        let (socket, port) = listen()?;
+        let mut store = Store::new();
+        store.apply(objects::gateway(port)?.into_iter().chain(objects).map(Change::Put));
+        let resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
+        let options = ProxyOptions { workers: 1, admin: None, ..ProxyOptions::default() };
+        let (proxy, reports) = Proxy::start(options, Inherited::default())?;
+        drop((socket, reserved));
+        proxy.apply(&resolver.resolved().model);
+        ensure(reports.try_iter().all(|report| report.result.is_ok()), "a port cannot be bound")?;
+        let client = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+        let mut product = Product { store, resolver, proxy, client };
+        product.await_worker()?;
+        Ok(product)
+    }
+
+    pub(crate) fn model(&self) -> &Arc<Model> {
+        &self.resolver.resolved().model
+    }
+
+    /// Counts what changes cost, one at a time: in resolution, then in the proxy, which is the last to hold each model.
+    pub(crate) fn count(&mut self, name: &str, changes: Vec<Change>) -> Outcome {
+        let times = changes.len();
+        let (mut changes, mut models) = (changes.into_iter(), Vec::with_capacity(times));
+        toggled(&mut || {
+            changes.try_for_each(|change| {
+                let changed = self.store.apply([change]);
+                let changed = self.resolver.update(&self.store, &changed);
+                models.push(Arc::clone(self.model()));
+                ensure(changed.model, "a change has changed nothing")
+            })
+        })?;
+        report(&format!("{name}: resolve"), times);
+        self.client = TcpStream::connect(self.client.peer_addr()?)?; // the last one may have been idle for too long
+        self.await_worker()?;
+        for model in models {
+            toggled(&mut || {
+                self.proxy.apply(&model);
+                Ok(())
+            })?;
+            self.await_worker()?;
+        }
+        report(&format!("{name}: swap"), times);
+        Ok(())
+    }
+
+    /// A worker that answers has the newest tables, and has dropped those before.
+    fn await_worker(&mut self) -> Outcome {
+        self.client.write_all(b"HEAD / HTTP/1.1\r\nHost: nowhere.test\r\n\r\n")?;
+        wire::receive(&mut self.client, b"HTTP/1.1 404", wire::HEAD_END)
+    }
+}

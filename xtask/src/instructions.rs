@@ -1,0 +1,91 @@
+//! `cargo xtask instructions`: what the hottest paths and changes cost in instructions, which no other work of the
+//! machine disturbs. The work itself is in `testing/instructions`.
+
+mod callgrind;
+mod page;
+mod profile;
+mod record;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::process::{self, Failure};
+use crate::tools::{self, VALGRIND};
+use record::Record;
+
+/// Instructions by what is done, and among how many objects.
+type Counts = BTreeMap<String, BTreeMap<u64, u64>>;
+
+/// Scenarios and their sizes. The sizes between the ends are for the page alone.
+const SCENARIOS: [(&str, &[u64], &[u64]); 5] = [
+    ("sets", &[2_500, 10], &[100, 1_000]),
+    ("hosts", &[10_000, 10], &[1, 100, 1_000]),
+    ("paths", &[10_000, 10, 1], &[100, 1_000]),
+    ("requests", &[1], &[]),
+    ("codec", &[1], &[]),
+];
+
+/// What to do with the counts.
+#[derive(clap::Args, Default)]
+pub(crate) struct Options {
+    /// Makes them those that later ones are compared with, and writes docs/instructions.md.
+    #[arg(long)]
+    record: bool,
+}
+
+/// Counts, and compares or records.
+pub(crate) fn run(options: &Options) -> Result<(), Failure> {
+    tools::need(&[VALGRIND])?;
+    let (program, setting) = (build()?, record::setting()?);
+    if options.record {
+        let record = Record { setting, counts: count(&program, true)? };
+        record.write()?;
+        return verdict::judge(&record.counts, None);
+    }
+    let record = Record::read()?;
+    let recorded = (record.setting == setting).then_some(&record.counts);
+    if recorded.is_none() {
+        println!(
+            "recorded with {}\nthis is {setting}\nso only the growth with size is judged",
+            record.setting
+        );
+    }
+    let attempt = || verdict::judge(&count(&program, false)?, recorded);
+    // A regression shows every time; a port that somebody else was quicker to bind does not.
+    attempt().or_else(|failure| {
+        println!("{failure}\ncounting once more");
+        attempt()
+    })
+}
+
+/// With `portcullis` among the packages, features are those of its release build, and nothing is compiled again.
+fn build() -> Result<PathBuf, Failure> {
+    let mut build = process::cargo(&["build", "--release", "--locked", "--bin", "instructions"]);
+    build.args(["--package", "portcullis", "--package", "portcullis-instructions"]);
+    let messages = process::output(build.args(["--message-format", "json-render-diagnostics"]))?;
+    let program = messages.lines().rev().find_map(|line| {
+        let message: serde_json::Value = serde_json::from_str(line).ok()?;
+        message.get("executable")?.as_str().map(PathBuf::from)
+    });
+    program.ok_or_else(|| Failure::Other("cargo has built no program".into()))
+}
+
+fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
+    let of_scenario = |(scenario, ends, between): (&str, &[u64], &[u64])| {
+        let mut counts = Counts::new();
+        for size in ends.iter().chain(between.iter().filter(|_| all_sizes)) {
+            for (name, count) in callgrind::count(program, scenario, *size)? {
+                counts.entry(name).or_default().insert(*size, count);
+            }
+        }
+        Ok::<Counts, Failure>(counts)
+    };
+    std::thread::scope(|scope| {
+        let mut counts = Counts::new();
+        for thread in SCENARIOS.map(|scenario| scope.spawn(move || of_scenario(scenario))) {
+            counts.extend(thread.join().map_err(|_| Failure::Other("counting has panicked".into()))??);
+        }
+        Ok(counts)
+    })
+}

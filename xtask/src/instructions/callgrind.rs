@@ -1,0 +1,48 @@
+//! One scenario under callgrind.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use crate::process::{self, Failure};
+use crate::tools::{self, VALGRIND};
+
+/// Where a worker takes new tables and drops the old ones.
+const RENEW: &str = "portcullis_proxy::view::View::renew";
+
+/// Instructions for one time of each thing that a scenario reports; the median where it reports one several times.
+/// Profiles stay beside the program, for `callgrind_annotate`.
+pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(String, u64)>, Failure> {
+    let folder = program.with_file_name("callgrind").join(format!("{scenario}-{size}"));
+    let _ = fs::remove_dir_all(&folder); // there may be none
+    fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
+    let mut valgrind = tools::command(&VALGRIND);
+    valgrind.current_dir(&folder).args(["--quiet", "--tool=callgrind", "--callgrind-out-file=profile"]);
+    valgrind.args(["--instr-atstart=no", "--dump-before=instructions::counter::report"]);
+    valgrind.arg("--toggle-collect=instructions::counter::toggled").arg(format!("--toggle-collect={RENEW}"));
+    valgrind.args((scenario == "requests").then_some("--collect-atstart=yes"));
+    // The allocator gives memory back by the clock, which would show in whatever runs then.
+    valgrind.env("MIMALLOC_PURGE_DELAY", "-1");
+    let reports = process::output(valgrind.arg(program).arg(scenario).arg(size.to_string()))?;
+    let mut rounds: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for (number, report) in (1..).zip(reports.lines()) {
+        let path = folder.join(format!("profile.{number}"));
+        let profile = fs::read_to_string(&path).map_err(Failure::file(&path))?;
+        let missed = || Failure::Other(format!("{}: not all of `{report}` was counted", path.display()));
+        let (name, count) = each(report, &profile).ok_or_else(missed)?;
+        rounds.entry(name).or_default().push(count);
+    }
+    let medians = rounds.into_iter().filter_map(|(name, mut counts)| {
+        counts.sort_unstable();
+        Some((name.to_owned(), *counts.get(counts.len() / 2)?))
+    });
+    Ok(medians.collect())
+}
+
+/// Nothing if a function that callgrind is to know by its name has another.
+fn each<'r>(report: &'r str, profile: &str) -> Option<(&'r str, u64)> {
+    let (times, name) = report.split_once(' ')?;
+    let total = super::profile::steady_total(profile)?;
+    let is_whole = total > 0 && (!name.ends_with("swap") || profile.contains(RENEW));
+    is_whole.then_some((name, total.checked_div(times.parse().ok()?)?))
+}

@@ -1,0 +1,38 @@
+//! docs/instructions.md.
+
+use std::collections::BTreeMap;
+
+use super::record::Record;
+use super::verdict::{TOLERANCE, growth};
+
+/// The page of a record: a table for all that is counted at the same sizes.
+pub(super) fn of(record: &Record) -> String {
+    let mut tables: BTreeMap<Vec<u64>, String> = BTreeMap::new();
+    for (name, by_size) in &record.counts {
+        let growth = growth(by_size).map(|growth| format!("{growth:.2} ×"));
+        let table = tables.entry(by_size.keys().copied().collect()).or_insert_with_key(|sizes| head(sizes));
+        table.push_str(&row(name, by_size.values().copied().map(grouped).chain(growth)));
+    }
+    let tables = tables.into_values().collect::<Vec<_>>().join("\n");
+    format!(include_str!("page.md"), tolerance = TOLERANCE, setting = record.setting, tables = tables)
+}
+
+fn head(sizes: &[u64]) -> String {
+    let columns: Vec<String> = match sizes {
+        [_] => vec!["instructions".into()],
+        _ => sizes.iter().map(|size| format!("among {}", grouped(*size))).chain(["growth".into()]).collect(),
+    };
+    row("work", columns.iter().cloned()) + &row("---", columns.iter().map(|_| "---:".into()))
+}
+
+fn row(first: &str, others: impl Iterator<Item = String>) -> String {
+    format!("| {first} | {} |\n", others.collect::<Vec<_>>().join(" | "))
+}
+
+fn grouped(number: u64) -> String {
+    if number < 1_000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", grouped(number / 1_000), number % 1_000)
+    }
+}

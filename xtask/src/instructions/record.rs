@@ -1,0 +1,71 @@
+//! The counts that others are compared with.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::{Counts, page};
+use crate::process::{self, Failure};
+
+const RECORD: &str = "testing/instructions/recorded.json";
+const PAGE: &str = "docs/instructions.md";
+
+pub(super) struct Record {
+    /// What [`setting`] was.
+    pub(super) setting: String,
+    pub(super) counts: Counts,
+}
+
+impl Record {
+    pub(super) fn read() -> Result<Record, Failure> {
+        let path = process::root().join(RECORD);
+        let text = fs::read_to_string(&path).map_err(Failure::file(&path))?;
+        let record = serde_json::from_str(&text).ok().and_then(|record: Value| {
+            let counts = serde_json::from_value(record.get("counts")?.clone()).ok()?;
+            Some(Record { setting: record.get("setting")?.as_str()?.to_owned(), counts })
+        });
+        record.ok_or_else(|| Failure::Other(format!("{RECORD} is no record of counts")))
+    }
+
+    pub(super) fn write(&self) -> Result<(), Failure> {
+        let record = format!("{:#}\n", json!({"setting": self.setting, "counts": self.counts}));
+        for (path, text) in [(RECORD, record), (PAGE, page::of(self))] {
+            fs::write(process::root().join(path), text).map_err(Failure::file(path))?;
+        }
+        Ok(())
+    }
+}
+
+/// What counts depend on beside our code. Valgrind shows programs one of a few processors of its own, and the C library
+/// chooses its routines by that: on x86-64 all machines with AVX2 get the same.
+pub(super) fn setting() -> Result<String, Failure> {
+    let said = |program, argument| {
+        process::output(&mut process::command(program, &[argument])).map(|text| text.trim().to_owned())
+    };
+    let has_avx2 = fs::read_to_string("/proc/cpuinfo").is_ok_and(|text| text.contains(" avx2"));
+    let mut parts = vec![
+        said("rustc", "--version")?,
+        format!("{}{}", std::env::consts::ARCH, if has_avx2 { " with AVX2" } else { "" }),
+        said("getconf", "GNU_LIBC_VERSION").unwrap_or_else(|_| "no glibc".into()),
+        format!("cc {}", said("cc", "-dumpversion")?),
+        said("valgrind", "--version")?,
+    ];
+    let changes_code = |name: &str| name == "RUSTFLAGS" || name.starts_with("CARGO_PROFILE_RELEASE_");
+    parts.extend(
+        std::env::vars()
+            .filter(|(name, _)| changes_code(name))
+            .map(|(name, value)| format!("{name}={value}")),
+    );
+    Ok(parts.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_is_that_of_the_record() {
+        let page = fs::read_to_string(process::root().join(PAGE)).unwrap();
+        assert_eq!(page, page::of(&Record::read().unwrap()), "run `cargo xtask instructions --record`");
+    }
+}
