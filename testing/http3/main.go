@@ -1,5 +1,4 @@
-// Command http3 asks a server for what clients of HTTP/3 do, with quic-go, and says what worked; or with -load, asks
-// for the same again and again.
+// Command http3 asks a server for what clients of HTTP/3 do, with quic-go, and says what worked.
 package main
 
 import (
@@ -37,23 +36,7 @@ func main() {
 	ca := flag.String("ca", "", "file of the authority that is trusted")
 	flag.StringVar(&websocketKey, "websocket-key", "", "what a WebSocket's key is, for servers that pass on the client's")
 	stays := flag.Bool("stays", false, "do not move to other ports")
-	seconds := flag.Int("load", 0, "for how many seconds to ask")
-	version := flag.Int("version", 3, "with -load, the version of HTTP, 2 or 3")
-	connections := flag.Int("connections", 16, "with -load, how many there are")
-	streams := flag.Int("streams", 4, "with -load, how many requests each has at a time")
-	body := flag.String("body", "", "with -load, what has to be answered")
 	flag.Parse()
-	if *seconds > 0 {
-		roots, err := trust(*ca)
-		if err != nil {
-			log.Fatal(err)
-		}
-		load := load{*address, *host, *version, roots, *connections, *streams, *body}
-		if err := load.run(time.Duration(*seconds) * time.Second); err != nil {
-			log.Fatal(err)
-		}
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	client, err := connect(ctx, *address, *host, *ca)

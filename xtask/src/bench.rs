@@ -1,39 +1,47 @@
 //! `cargo xtask bench`: the proxy beside its peers, in one run on one machine; the controller in a cluster.
 //!
-//! The proxy's figure is CPU time of the proxy per request, which a busy machine disturbs least; ratios are taken
-//! pair by pair, peer and proxy in turn, and their median counts.
+//! Read in this order: [`scenarios`] (what is measured, as data of the types in [`case`]), [`runner`] (who has a turn when),
+//! [`trial`] (what a turn is), [`outcome`] (what comes of it), [`page`] (how that is shown). `docs/benchmarks.md` has the
+//! method. [`cluster`] and [`fleet`] have no peers and stand apart.
 
+mod case;
+mod certificate;
 mod cluster;
-mod datagrams;
 mod fleet;
-mod http1;
-mod http3;
+mod known;
 mod manifests;
-mod peer;
-mod report;
-mod routes;
-mod udp;
-mod wrk;
+mod metric;
+mod outcome;
+mod page;
+mod peers;
+mod record;
+mod rig;
+mod runner;
+mod scenarios;
+mod server;
+mod site;
+mod statistics;
+mod suite;
+mod table;
+mod template;
+mod trial;
+
+pub(crate) use record::write_page;
 
 use crate::process::Failure;
 
 /// What to measure.
 #[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct Options {
     #[command(subcommand)]
-    what: What,
+    in_cluster: Option<InCluster>,
+    #[command(flatten)]
+    suite: suite::Suite,
 }
 
 #[derive(clap::Subcommand)]
-enum What {
-    /// HTTP/1.1 proxying beside nginx, with one route and with 10,000.
-    Http1(http1::Options),
-    /// Datagrams beside nginx: small and large, of few clients and of many, one way and answered.
-    Udp(udp::Options),
-    /// HTTP/3 proxying beside HTTP/2 over TLS, and both beside Envoy.
-    Http3(http3::Options),
-    /// Envoy with one rule and with 10,000 under one host.
-    Routes(routes::Options),
+enum InCluster {
     /// How soon traffic follows a change in a cluster.
     Propagation(cluster::Propagation),
     /// How soon many changed routes have their statuses.
@@ -46,14 +54,11 @@ enum What {
 
 /// Measures.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    match &options.what {
-        What::Http1(options) => http1::run(options),
-        What::Udp(options) => udp::run(options),
-        What::Http3(options) => http3::run(options),
-        What::Routes(options) => routes::run(options),
-        What::Propagation(options) => cluster::propagation(options),
-        What::Settling(options) => cluster::settling(options),
-        What::Fleet(options) => fleet::run(options),
-        What::Secrets(options) => cluster::secrets(options),
+    match &options.in_cluster {
+        None => options.suite.run(),
+        Some(InCluster::Propagation(options)) => cluster::propagation(options),
+        Some(InCluster::Settling(options)) => cluster::settling(options),
+        Some(InCluster::Fleet(options)) => fleet::run(options),
+        Some(InCluster::Secrets(options)) => cluster::secrets(options),
     }
 }

@@ -47,7 +47,7 @@ enum Task {
 fn main() -> ExitCode {
     let done = match Arguments::parse().task {
         Task::Test(options) => test::run(&options),
-        Task::Docs => test::write_docs(),
+        Task::Docs => bench::write_page().and_then(|()| test::write_docs()),
         Task::Descriptors => descriptors::run(),
         Task::Bench(options) => bench::run(&options),
         Task::Cluster(options) => cluster::run(&options),

@@ -1,72 +1,110 @@
-//! What a process used, read from `/proc`.
+//! What a process and its running children used, read from `/proc`.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The kernel counts CPU time in these steps (`USER_HZ`, 100 on every Linux architecture we know).
-const TICK: Duration = Duration::from_millis(10);
+/// The counters of all threads at one moment. They are kept apart, so that a thread that ends takes nothing from the others.
+#[derive(Debug)]
+pub(crate) struct Reading(BTreeMap<PathBuf, Counters>);
 
-/// CPU time of a process and its children that still run.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Cpu {
-    /// In user mode.
-    pub(crate) user: Duration,
-    /// In the kernel.
-    pub(crate) system: Duration,
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Counters {
+    nanoseconds: u64,
+    user_ticks: u64,
+    system_ticks: u64,
 }
 
-impl Cpu {
-    /// Both together.
-    #[must_use]
-    pub(crate) fn total(self) -> Duration {
-        self.user + self.system
+/// CPU time between two readings.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Cpu {
+    /// All of it, as exact as the scheduler knows it.
+    pub(crate) total: Duration,
+    /// The part in user mode, from 0 to 1. The kernel only samples this, some hundred times a second.
+    pub(crate) user_share: f64,
+}
+
+impl Reading {
+    pub(crate) fn of(pid: u32) -> Reading {
+        let counters = |thread: PathBuf| {
+            let counters = Counters::parse(&read(&thread, "schedstat"), &read(&thread, "stat"))?;
+            Some((thread, counters))
+        };
+        Reading(family(pid).into_iter().flat_map(threads).filter_map(counters).collect())
     }
 
-    /// What was used since an earlier reading.
-    #[must_use]
-    pub(crate) fn since(self, earlier: Cpu) -> Cpu {
+    pub(crate) fn since(&self, earlier: &Reading) -> Cpu {
+        let grown = |counter: fn(&Counters) -> u64| -> u64 {
+            let before = |thread| earlier.0.get(thread).map_or(0, counter);
+            self.0.iter().map(|(thread, now)| counter(now).saturating_sub(before(thread))).sum()
+        };
+        let (user, system) = (grown(|it| it.user_ticks), grown(|it| it.system_ticks));
         Cpu {
-            user: self.user.saturating_sub(earlier.user),
-            system: self.system.saturating_sub(earlier.system),
+            total: Duration::from_nanos(grown(|it| it.nanoseconds)),
+            user_share: user as f64 / (user + system).max(1) as f64,
         }
     }
 }
 
-/// The CPU time that a process and its running children have used so far.
-#[must_use]
-pub(crate) fn cpu(pid: u32) -> Cpu {
-    family(pid)
-        .into_iter()
-        .filter_map(|pid| cpu_of(format!("/proc/{pid}/stat")))
-        .fold(Cpu::default(), |sum, one| Cpu { user: sum.user + one.user, system: sum.system + one.system })
+impl Counters {
+    /// Ticks are fields 14 and 15 of `stat`; the program's name, field 2, may hold spaces and ends at the last `)`.
+    fn parse(schedstat: &str, stat: &str) -> Option<Counters> {
+        let mut ticks = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+        Some(Counters {
+            nanoseconds: schedstat.split_whitespace().next()?.parse().ok()?,
+            user_ticks: ticks.next()?.parse().ok()?,
+            system_ticks: ticks.next()?.parse().ok()?,
+        })
+    }
 }
 
-/// The resident memory of a process and its running children, in bytes.
-#[must_use]
-pub(crate) fn resident(pid: u32) -> u64 {
-    let one = |pid: u32| {
+/// Resident memory, in millions of bytes.
+pub(crate) fn resident(pid: u32) -> f64 {
+    let kibibytes = |pid: u32| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
         let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
-        line.split_whitespace().nth(1)?.parse::<u64>().ok()
+        line.split_whitespace().nth(1)?.parse::<f64>().ok()
     };
-    family(pid).into_iter().filter_map(one).sum::<u64>() * 1024
+    family(pid).into_iter().filter_map(kibibytes).sum::<f64>() * 1024.0 / 1e6
 }
 
 fn family(pid: u32) -> Vec<u32> {
     let mut pids = vec![pid];
-    let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    for task in tasks {
-        let children = fs::read_to_string(task.path().join("children")).unwrap_or_default();
-        pids.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
+    for thread in threads(pid) {
+        pids.extend(read(&thread, "children").split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
     }
     pids
 }
 
-/// Fields 14 and 15 of `stat`; the program's name, field 2, may hold spaces and ends at the last `)`.
-fn cpu_of(path: impl AsRef<Path>) -> Option<Cpu> {
-    let stat = fs::read_to_string(path).ok()?;
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    let ticks = |place: usize| fields.get(place)?.parse::<u32>().ok().map(|ticks| TICK * ticks);
-    Some(Cpu { user: ticks(11)?, system: ticks(12)? })
+fn threads(pid: u32) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+fn read(thread: &Path, file: &str) -> String {
+    fs::read_to_string(thread.join(file)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counters(nanoseconds: u64, user_ticks: u64, system_ticks: u64) -> Counters {
+        Counters { nanoseconds, user_ticks, system_ticks }
+    }
+
+    #[test]
+    fn a_name_may_hold_spaces_and_brackets() {
+        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 90 0 0 0 12 34 0 0 20";
+        assert_eq!(Counters::parse("4567 89 3", stat), Some(counters(4567, 12, 34)));
+    }
+
+    #[test]
+    fn threads_may_come_and_go() {
+        let before =
+            Reading([("stays".into(), counters(10, 1, 1)), ("goes".into(), counters(900, 9, 9))].into());
+        let after =
+            Reading([("stays".into(), counters(40, 2, 3)), ("comes".into(), counters(5, 0, 1))].into());
+        assert_eq!(after.since(&before), Cpu { total: Duration::from_nanos(35), user_share: 0.25 });
+    }
 }

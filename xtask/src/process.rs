@@ -38,6 +38,11 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
+    /// A failure that its words say all about.
+    pub(crate) fn other(cause: impl std::fmt::Display) -> Failure {
+        Failure::Other(cause.to_string())
+    }
+
     /// A failure to read or write a file.
     pub(crate) fn file(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> Failure {
         let path = path.into();
@@ -125,7 +130,8 @@ fn start_failure(command: &Command, cause: std::io::Error) -> Failure {
     Failure::Start { program: command.get_program().to_string_lossy().into_owned(), cause }
 }
 
-fn describe(command: &Command) -> String {
+/// A command as it would be typed.
+pub(crate) fn describe(command: &Command) -> String {
     std::iter::once(command.get_program())
         .chain(command.get_args())
         .map(|word| word.to_string_lossy())

@@ -1,7 +1,7 @@
 //! Programs that the tasks need beside Rust, installed where they lack.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use portcullis_golang::cache_folder;
 
@@ -26,9 +26,11 @@ pub(crate) const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
 pub(crate) const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
 /// A browser.
 pub(crate) const CHROMIUM: Tool = Tool { program: "chromium", package: "chromium" };
-/// The peer that the proxy is measured beside, and the backend of both.
+/// A peer that the proxy is measured beside.
+pub(crate) const HAPROXY: Tool = Tool { program: "haproxy", package: "haproxy" };
+/// Another, and the backend of all.
 pub(crate) const NGINX: Tool = Tool { program: "nginx", package: "nginx-light" };
-/// Its proxy for datagrams.
+/// Its proxy for TCP and datagrams.
 pub(crate) const NGINX_STREAM: Tool =
     Tool { program: "../lib/nginx/modules/ngx_stream_module.so", package: "libnginx-mod-stream" };
 /// Load over HTTP/1.1.
@@ -78,8 +80,8 @@ fn find(program: &str) -> Option<PathBuf> {
         .find(|candidate| candidate.exists())
 }
 
-/// A command of a tool that may live in `/usr/sbin`, which a user's path may lack.
+/// The program of a tool that may live in `/usr/sbin`, which a user's path may lack.
 #[must_use]
-pub(crate) fn command(tool: &Tool) -> Command {
-    Command::new(find(tool.program).unwrap_or_else(|| PathBuf::from(tool.program)))
+pub(crate) fn path(tool: &Tool) -> PathBuf {
+    find(tool.program).unwrap_or_else(|| PathBuf::from(tool.program))
 }

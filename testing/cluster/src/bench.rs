@@ -90,6 +90,15 @@ impl Stage {
         Ok(stage)
     }
 
+    /// The controller's process.
+    ///
+    /// # Errors
+    /// When it does not run.
+    pub fn controller(&self) -> Result<u32, Error> {
+        let absent = || Error::Measurement("the controller does not run".to_owned());
+        self.cluster.process(CONTROLLER).map(i32::unsigned_abs).ok_or_else(absent)
+    }
+
     /// Starts the controller, or another in the place of one that was killed.
     fn start_controller(&mut self) -> Result<(), Error> {
         let (program, kubeconfig) = (&self.program, &self.kubeconfig);

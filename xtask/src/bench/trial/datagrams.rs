@@ -47,7 +47,7 @@ pub(crate) struct Passed {
     pub(crate) time: Duration,
 }
 
-/// The backend of all proxies.
+/// The backend of a proxy.
 pub(crate) struct Backend {
     socket: UdpSocket,
     buffer: Vec<u8>,
@@ -84,24 +84,11 @@ impl Backend {
         }
         Ok(Some((flow_of(datagram), length)))
     }
-
-    /// Whether a datagram that is sent to this proxy arrives.
-    pub(crate) fn is_reached_through(&mut self, proxy: SocketAddr) -> bool {
-        let Ok(client) = client(proxy) else { return false };
-        let end = Instant::now() + Duration::from_millis(50);
-        let _ = client.send(&0_u32.to_be_bytes());
-        while Instant::now() < end {
-            if self.take(false).is_ok_and(|came| came.is_some()) {
-                return true;
-            }
-        }
-        false
-    }
 }
 
 /// The clients of a run and what they know of their datagrams.
-pub(crate) struct Run<'a> {
-    backend: &'a mut Backend,
+pub(crate) struct Run {
+    backend: Backend,
     shape: Shape,
     clients: Vec<UdpSocket>,
     train: Vec<u8>,
@@ -124,13 +111,12 @@ fn flow_of(datagram: &[u8]) -> usize {
     datagram.first_chunk().map_or(0, |number| u32::from_be_bytes(*number) as usize)
 }
 
-impl<'a> Run<'a> {
+impl Run {
     /// Clients of this shape before a proxy that knows all of them already.
     ///
     /// # Errors
     /// When a socket fails.
-    pub(crate) fn new(backend: &'a mut Backend, proxy: SocketAddr, shape: Shape) -> io::Result<Run<'a>> {
-        while backend.take(false)?.is_some() {} // what an earlier run has left
+    pub(crate) fn new(backend: Backend, proxy: SocketAddr, shape: Shape) -> io::Result<Run> {
         let clients: Vec<UdpSocket> = (0..shape.flows).map(|_| client(proxy)).collect::<io::Result<_>>()?;
         for socket in clients.iter().chain([&backend.socket]) {
             shape.set_up(socket)?;
@@ -192,12 +178,22 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
+    /// How many datagrams the bytes just received are. Each has to be what was sent, after its flow's number.
+    fn count(&self, length: usize) -> io::Result<usize> {
+        let came = self.backend.buffer.get(..length).unwrap_or_default();
+        let sent = self.train.get(size_of::<u32>()..self.shape.size);
+        if came.chunks(self.shape.size).any(|datagram| datagram.get(size_of::<u32>()..) != sent) {
+            return Err(io::Error::other("a datagram was changed on its way"));
+        }
+        Ok(length / self.shape.size)
+    }
+
     /// Takes what has arrived at the backend and at clients; whether anything has.
     fn collect(&mut self) -> io::Result<bool> {
         let before = self.passed.datagrams;
         for _ in 0..BURST {
             let Some((flow, length)) = self.backend.take(self.shape.answered)? else { break };
-            let count = length.div_ceil(self.shape.size);
+            let count = self.count(length)?;
             self.passed.datagrams += count as u64;
             if self.shape.answered {
                 self.answers.push_back(flow);
@@ -212,7 +208,7 @@ impl<'a> Run<'a> {
                 self.answers.push_back(flow); // not yet
                 continue;
             };
-            let count = length.div_ceil(self.shape.size);
+            let count = self.count(length)?;
             self.passed.datagrams += count as u64;
             self.under_way = self.under_way.saturating_sub(count);
         }

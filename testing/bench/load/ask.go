@@ -1,0 +1,83 @@
+package main
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+func ask() {
+	clients := make([]client, *connections)
+	seen := tally{times: make([]time.Duration, 0, 1<<18)}
+	for i := range clients {
+		clients[i] = newClient()
+		defer clients[i].close()
+		// Connecting is no part of a request's time on a kept connection, and resuming needs a first ticket.
+		if i == 0 || !*reconnect {
+			seen.version = must(clients[i].ask(anyRequest())).version
+		}
+	}
+	var group sync.WaitGroup
+	start, next := time.Now(), closedLoop()
+	if *rate > 0 {
+		next = openLoop()
+	}
+	if *routeFile != "" {
+		route := newRoute(seen.version)
+		group.Go(func() { route.toggle(&seen) })
+	}
+	for _, client := range clients {
+		for range *streams {
+			group.Go(func() { askAgainAndAgain(client, next, &seen) })
+		}
+	}
+	group.Wait()
+	seen.print(time.Since(start))
+}
+
+// schedule says when the next request was due, and whether there is one.
+type schedule func() (time.Time, bool)
+
+func askAgainAndAgain(client client, next schedule, seen *tally) {
+	version := 0
+	for due, more := next(); more; due, more = next() {
+		answer, err := client.ask(anyRequest())
+		if err == nil && answer.version < version {
+			err = fmt.Errorf("version %d after %d", answer.version, version)
+		}
+		version = max(version, answer.version)
+		seen.note(due, answer, err)
+	}
+}
+
+// closedLoop has a request due as soon as the last is answered.
+func closedLoop() schedule {
+	end := time.Now().Add(*duration)
+	return func() (time.Time, bool) {
+		now := time.Now()
+		return now, now.Before(end)
+	}
+}
+
+// openLoop has requests due by the clock alone. One that finds no free connection waits, and its time runs meanwhile: a
+// server that stalls is charged for all that should have been sent.
+func openLoop() schedule {
+	total := int(*rate * duration.Seconds())
+	queue := make(chan time.Duration, total)
+	clock := newClock(tick)
+	go func() {
+		defer close(queue)
+		for sent, now := 0, time.Duration(0); sent < total; {
+			for range clock.wait() {
+				now += tick
+				for ; sent < min(total, int(*rate*now.Seconds())); sent++ {
+					queue <- now
+				}
+			}
+		}
+	}()
+	return func() (time.Time, bool) {
+		due, more := <-queue
+		return clock.start.Add(due), more
+	}
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+)
+
+// tickets has the latest ticket. Clients that never resume take tickets too, as browsers do: some servers would save the work
+// of making them otherwise, and others not.
+type tickets struct {
+	latest atomic.Pointer[tls.ClientSessionState]
+}
+
+var sessions tickets
+
+func (t *tickets) Get(string) (*tls.ClientSessionState, bool) {
+	ticket := t.latest.Load()
+	return ticket, *resume && ticket != nil
+}
+
+func (t *tickets) Put(_ string, ticket *tls.ClientSessionState) { t.latest.Store(ticket) }
+
+var handshakes atomic.Int64
+
+// settings refuse a handshake that is not the same work for every server.
+func settings(host, alpn string) *tls.Config {
+	resumes := handshakes.Add(1) > 1 && *resume
+	return &tls.Config{
+		ServerName:         host,
+		NextProtos:         []string{alpn},
+		MinVersion:         tls.VersionTLS13,
+		CurvePreferences:   []tls.CurveID{tls.X25519},
+		ClientSessionCache: &sessions,
+		// The certificates are self-signed for one run; their name shows that the right one was chosen.
+		InsecureSkipVerify: true,
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if state.CipherSuite != tls.TLS_AES_128_GCM_SHA256 || state.DidResume != resumes {
+				return fmt.Errorf("%s, resumed: %t", tls.CipherSuiteName(state.CipherSuite), state.DidResume)
+			}
+			return state.PeerCertificates[0].VerifyHostname(host)
+		},
+	}
+}
+
+func dial(host, alpn string) (net.Conn, error) {
+	connection, err := (&net.Dialer{Timeout: patience, KeepAlive: -1}).Dial("tcp", *address)
+	if err != nil {
+		return nil, err
+	}
+	check(connection.SetDeadline(time.Now().Add(*duration + patience)))
+	if !*secure {
+		return connection, nil
+	}
+	secured := tls.Client(connection, settings(host, alpn))
+	if err := secured.Handshake(); err != nil {
+		connection.Close()
+		return nil, err
+	}
+	return secured, nil
+}

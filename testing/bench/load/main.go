@@ -1,0 +1,57 @@
+// Command load is the client of `cargo xtask bench` that compares every answer, and the backend where nginx will not do.
+//
+//	load ask FLAGS       asks as fast as answers come, or at a fixed -rate; with -file, while a route changes
+//	load follow FLAGS    changes a route and times how soon answers show it
+//	load hold FLAGS      keeps connections idle until standard input ends
+//	load serve FLAGS     takes uploads and WebSockets, or with -protocol grpc, calls
+//
+// What was seen is printed as one line of JSON.
+package main
+
+import (
+	"flag"
+	"log"
+	"os"
+	"runtime/debug"
+	"time"
+)
+
+var (
+	address     = flag.String("address", "", "where the server is")
+	protocol    = flag.String("protocol", "http1", "http1, http2, http3, grpc or websocket")
+	secure      = flag.Bool("tls", false, "speak TLS 1.3 with X25519 and AES-128-GCM")
+	reconnect   = flag.Bool("reconnect", false, "make a connection for each request")
+	resume      = flag.Bool("resume", false, "resume the TLS session on every connection but the first")
+	requestFile = flag.String("requests", "", "file with a request a line: host, path, and perhaps a field")
+	upload      = flag.Int("upload", 0, "bytes to POST")
+	download    = flag.Int("download", 12, "bytes that an answer has")
+	connections = flag.Int("connections", 64, "how many connections there are")
+	streams     = flag.Int("streams", 1, "requests at a time on each, with HTTP/2 and HTTP/3")
+	duration    = flag.Duration("duration", time.Second, "for how long to ask")
+	rate        = flag.Float64("rate", 0, "requests a second, whether or not answers come")
+	routeFile   = flag.String("file", "", "the file of manifests that changes")
+	template    = flag.String("template", "", "what is written there, with a rising number for @VERSION@")
+)
+
+func main() {
+	log.SetFlags(0)
+	// Collections would show as latency of the proxy.
+	debug.SetGCPercent(800)
+	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "serve": serve}
+	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
+		log.Fatal("usage: load ask|follow|hold|serve FLAGS")
+	}
+	check(flag.CommandLine.Parse(os.Args[2:]))
+	commands[os.Args[1]]()
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"sync"
+	"time"
+)
+
+// patience is how long after the end of a run an answer may still come.
+const patience = 60 * time.Second
+
+type request struct {
+	host, path string
+	// wire is all of it in HTTP/1.1.
+	wire []byte
+	// crossOrigin says that the answer has to allow the origin.
+	crossOrigin bool
+}
+
+// client is one connection, which is made when it is needed. Any answer but the expected one is an error.
+type client interface {
+	ask(*request) (head, error)
+	close()
+}
+
+func newClient() client {
+	switch *protocol {
+	case "http1":
+		return &http1Client{}
+	case "websocket":
+		return &websocketClient{}
+	default:
+		return newStreamClient()
+	}
+}
+
+// body is what every body of this size holds.
+func body(size int) []byte {
+	const line = "hello world\n"
+	return bytes.Repeat([]byte(line), size/len(line)+1)[:size]
+}
+
+var expected = sync.OnceValue(func() []byte { return body(*download) })
+
+var requests = sync.OnceValue(func() (all []request) {
+	for line := range strings.Lines(string(must(os.ReadFile(*requestFile)))) {
+		host, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		path, field, _ := strings.Cut(rest, " ")
+		all = append(all, request{host, path, render(host, path, field), strings.HasPrefix(field, "Origin:")})
+	}
+	return all
+})
+
+func anyRequest() *request {
+	all := requests()
+	return &all[rand.IntN(len(all))]
+}
+
+func render(host, path, field string) []byte {
+	method, fields := "GET", ""
+	if *upload > 0 {
+		method, fields = "POST", fmt.Sprintf("Content-Length: %d\r\n", *upload)
+	}
+	if field != "" {
+		fields += field + "\r\n"
+	}
+	if *reconnect {
+		fields += "Connection: close\r\n"
+	}
+	return fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n%s", method, path, host, fields, body(*upload))
+}

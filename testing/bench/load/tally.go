@@ -1,0 +1,54 @@
+package main
+
+import (
+	"encoding/json"
+	"log"
+	"os"
+	"slices"
+	"sync"
+	"time"
+)
+
+// tally is what a run has seen.
+type tally struct {
+	sync.Mutex
+	times []time.Duration
+	wrong int
+	// size is that of the last answer: with its head in HTTP/1.1, else of the body.
+	size int
+	// changes counts the versions of the route that answers have shown, the latest of which is version.
+	changes, version int
+}
+
+func (t *tally) note(since time.Time, answer head, err error) {
+	took := time.Since(since)
+	t.Lock()
+	defer t.Unlock()
+	if err != nil {
+		if t.wrong++; t.wrong == 1 {
+			log.Print("the first wrong answer: ", err)
+		}
+		return
+	}
+	t.times, t.size = append(t.times, took), answer.size+answer.length
+	if answer.version > t.version {
+		t.changes, t.version = t.changes+1, answer.version
+	}
+}
+
+// print gives times in milliseconds.
+func (t *tally) print(took time.Duration) {
+	if len(t.times) == 0 {
+		log.Fatal("nothing was answered")
+	}
+	slices.Sort(t.times)
+	var sum time.Duration
+	for _, one := range t.times {
+		sum += one
+	}
+	at := func(permille int) float64 { return t.times[(len(t.times)-1)*permille/1000].Seconds() * 1e3 }
+	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
+		"answers": len(t.times), "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
+		"mean": sum.Seconds() * 1e3 / float64(len(t.times)), "p50": at(500), "p99": at(990), "p999": at(999), "max": at(1000),
+	}))
+}

@@ -1,0 +1,153 @@
+//! What came of a scenario: the one value that the terminal, the JSON and the page show.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::case::{Case, Contestant, Target};
+use super::metric::{Metric, Sample};
+use super::statistics::Summary;
+use crate::process::Failure;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    pub(super) scenario: String,
+    pub(super) date: String,
+    /// Its kind.
+    pub(super) machine: String,
+    pub(super) command: String,
+    pub(super) cases: Vec<CaseOutcome>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct CaseOutcome {
+    pub(super) name: String,
+    pub(super) standing: Standing,
+    /// The subject's first.
+    pub(super) rows: Vec<Row>,
+    pub(super) verdicts: Vec<Verdict>,
+}
+
+/// How far the figures of a case can be believed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Standing {
+    Sound,
+    /// Nothing is known of a peer on this kind of machine.
+    Unchecked,
+    /// A peer was far from its known figure.
+    Void(String),
+    Failed(String),
+}
+
+/// The turns of a contestant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Row {
+    pub(super) label: String,
+    pub(super) peer: bool,
+    pub(super) turns: usize,
+    pub(super) figures: BTreeMap<Metric, Summary>,
+    /// The subject's figures over these, pair by pair.
+    pub(super) ratios: BTreeMap<Metric, Summary>,
+}
+
+/// A target, and what was measured of it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Verdict {
+    pub(super) metric: Metric,
+    pub(super) beside: Option<String>,
+    pub(super) limit: f64,
+    pub(super) measured: Option<f64>,
+    pub(super) met: bool,
+}
+
+impl CaseOutcome {
+    /// From the turns of each contestant, in the case's order.
+    pub(super) fn new(case: &Case, turns: &[Vec<Sample>]) -> CaseOutcome {
+        let row = |(place, (who, own)): (usize, (_, &Vec<Sample>))| {
+            let subject = turns.first().filter(|_| place > 0);
+            Row::new(who, own, subject.map(Vec::as_slice).unwrap_or_default())
+        };
+        let rows: Vec<Row> = case.contestants().zip(turns).enumerate().map(row).collect();
+        let verdicts = case.targets.iter().map(|target| Verdict::new(target, &rows)).collect();
+        CaseOutcome { name: case.name.clone(), standing: Standing::Sound, rows, verdicts }
+    }
+
+    pub(super) fn failed(case: &Case, failure: &Failure) -> CaseOutcome {
+        let in_a_line = failure.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        CaseOutcome { standing: Standing::Failed(in_a_line), ..CaseOutcome::new(case, &[]) }
+    }
+
+    pub(super) fn passes(&self) -> bool {
+        matches!(self.standing, Standing::Sound | Standing::Unchecked)
+            && self.verdicts.iter().all(|it| it.met)
+    }
+}
+
+impl Row {
+    fn new(who: &Contestant, own: &[Sample], subject: &[Sample]) -> Row {
+        let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
+        for &metric in own.iter().take(1).flat_map(Sample::keys) {
+            let values =
+                |turns: &[Sample]| turns.iter().filter_map(|it| it.get(&metric).copied()).collect::<Vec<_>>();
+            figures.extend(Summary::of(&values(own)).map(|it| (metric, it)));
+            ratios.extend(Summary::of_ratios(&values(subject), &values(own)).map(|it| (metric, it)));
+        }
+        Row { label: who.label.to_owned(), peer: who.proxy.is_peer(), turns: own.len(), figures, ratios }
+    }
+}
+
+impl Verdict {
+    fn new(&Target { metric, limit, beside }: &Target, rows: &[Row]) -> Verdict {
+        let summaries = match beside {
+            None => rows.first().map(|row| &row.figures),
+            Some(label) => rows.iter().find(|row| row.label == label).map(|row| &row.ratios),
+        };
+        let measured = summaries.and_then(|all| all.get(&metric)).map(|summary| metric.of(*summary));
+        let met = measured.is_some_and(|measured| measured <= limit);
+        Verdict { metric, beside: beside.map(str::to_owned), limit, measured, met }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::bench::case::NGINX;
+    use crate::bench::site::{Protocol, Site};
+    use crate::bench::trial::Trial;
+
+    fn case() -> Case {
+        Case::new("small", Site::of(Protocol::Http1), Trial::Wrk)
+    }
+
+    fn turns(metric: Metric, values: [f64; 3]) -> Vec<Sample> {
+        values.map(|value| [(metric, value)].into()).into()
+    }
+
+    /// We take 10 µs, nginx takes so many, and we may take 0.95 of that.
+    pub(in crate::bench) fn beside_nginx_at(theirs: f64) -> CaseOutcome {
+        let case = case().beside_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
+        CaseOutcome::new(&case, &[turns(Metric::Cpu, [9.0, 10.0, 11.0]), turns(Metric::Cpu, [theirs; 3])])
+    }
+
+    #[test]
+    fn a_ratio_is_held_against_its_limit() {
+        assert!(beside_nginx_at(11.0).passes());
+        assert!(!beside_nginx_at(10.0).passes());
+    }
+
+    #[test]
+    fn one_wrong_answer_in_one_turn_is_a_miss() {
+        let case = case().at_most(Metric::Wrong, 0.0);
+        assert!(CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0; 3])]).passes());
+        assert!(!CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0, 1.0, 0.0])]).passes());
+    }
+
+    #[test]
+    fn what_was_not_measured_does_not_pass() {
+        assert!(
+            !CaseOutcome::new(&case().at_most(Metric::P99, 5.0), &[turns(Metric::Cpu, [1.0; 3])]).passes()
+        );
+        assert!(!CaseOutcome::failed(&case(), &Failure::other("no")).passes());
+    }
+}

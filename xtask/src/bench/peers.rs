@@ -1,0 +1,73 @@
+//! A site as nginx, HAProxy and Envoy serve it, and the backend behind all proxies.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::certificate::Certificate;
+use super::rig::{Core, Place, Rig, source, write};
+use super::site::{BODY, HOST, Key, Protocol, Routes, Site, each, expression, host, prefix};
+use super::template;
+use crate::process::Failure;
+use crate::tools::{self, HAPROXY, NGINX};
+
+pub(super) fn nginx(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+    let template = match site.protocol {
+        Protocol::Tcp | Protocol::Passthrough | Protocol::Udp => "nginx-stream.conf",
+        _ => "nginx.conf",
+    };
+    let location = |what: &str| format!("location {what} {{ proxy_pass http://backend; }}\n");
+    let server =
+        |n| format!("server {{ listen {}; server_name {}; {} }}\n", place.address(), host(n), location("/"));
+    let (locations, servers) = match site.routes {
+        Routes::One | Routes::Filtered => (location("/"), String::new()),
+        Routes::Prefixes(count) => (each(count, |n| location(&prefix(n))), String::new()),
+        Routes::Expressions(count) => {
+            (each(count, |n| location(&format!("~ ^{}$", expression(n)))), String::new())
+        }
+        Routes::Hosts(count) => ("return 404;".to_owned(), each(count, server)),
+        _ => return Err(Failure::other("nginx has no such routes")),
+    };
+    let values = vec![("BACKEND", backend.to_string()), ("LOCATIONS", locations), ("SERVERS", servers)];
+    let mut command = Core::Proxy.command(tools::path(&NGINX));
+    command.arg("-c").arg(configure(template, site, place, values)?);
+    Ok(command)
+}
+
+pub(super) fn haproxy(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+    let mut command = Core::Proxy.command(tools::path(&HAPROXY));
+    command.arg("-f").arg(configure("haproxy.cfg", site, place, vec![("BACKEND", backend.to_string())])?);
+    Ok(command)
+}
+
+pub(super) fn envoy(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+    let mut command = Core::Proxy.command(portcullis_envoy::program().map_err(Failure::other)?);
+    command.args(["--concurrency", "1", "--disable-hot-restart", "-l", "error", "-c"]);
+    command.arg(configure("envoy.yaml", site, place, vec![("BACKEND", backend.to_string())])?);
+    Ok(command)
+}
+
+/// nginx, unless something has to be read or echoed.
+pub(super) fn backend(rig: &Rig, site: &Site, place: &Place) -> Result<Command, Failure> {
+    if site.upload > 0 || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket) {
+        return Ok(rig.load("serve", site, place));
+    }
+    write(place.folder.join("body"), BODY.bytes().cycle().take(site.download).collect::<Vec<u8>>())?;
+    let mut command = Core::Load.command(tools::path(&NGINX));
+    command.arg("-c").arg(configure("backend.conf", site, place, Vec::new())?);
+    Ok(command)
+}
+
+/// Writes a configuration and the certificate that it names; its path.
+fn configure(
+    name: &str,
+    site: &Site,
+    place: &Place,
+    mut values: Vec<(&str, String)>,
+) -> Result<PathBuf, Failure> {
+    if site.is_asked_over_tls() {
+        Certificate::new(HOST, site.tls.unwrap_or(Key::P256))?.write(&place.folder)?;
+    }
+    values.extend([("PORT", place.port.to_string()), ("FOLDER", place.folder.display().to_string())]);
+    let text = std::fs::read_to_string(source(name)).map_err(Failure::file(source(name)))?;
+    write(place.folder.join(name), template::fill(&text, &site.traits(), &values))
+}

@@ -1,0 +1,65 @@
+//! The outcomes that the repository keeps, and the page that is written from them.
+
+use std::path::Path;
+
+use serde::de::DeserializeOwned;
+
+use super::outcome::Outcome;
+use super::rig::{source, write};
+use super::{page, scenarios};
+use crate::process::{self, Failure};
+
+const RESULTS: &str = "results.json";
+const PAGE: &str = "docs/performance.md";
+
+/// Records an outcome in the place of its scenario's last.
+pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
+    let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
+    write_json(&source(RESULTS), &merged(&recorded, outcome))?;
+    write_page()
+}
+
+/// Writes `docs/performance.md` from what is recorded.
+pub(crate) fn write_page() -> Result<(), Failure> {
+    let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
+    write(process::root().join(PAGE), page::whole(&recorded)).map(drop)
+}
+
+fn merged(recorded: &[Outcome], new: &Outcome) -> Vec<Outcome> {
+    let latest = |name| std::iter::once(new).chain(recorded).find(|outcome| outcome.scenario == name);
+    scenarios::all().iter().filter_map(|scenario| latest(scenario.name)).cloned().collect()
+}
+
+/// A scenario a line: they are replaced whole, and people read the page.
+pub(super) fn write_json(path: &Path, outcomes: &[Outcome]) -> Result<(), Failure> {
+    let lines: Result<Vec<String>, _> = outcomes.iter().map(serde_json::to_string).collect();
+    write(path.to_owned(), format!("[\n{}\n]\n", lines.map_err(Failure::other)?.join(",\n"))).map(drop)
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Failure> {
+    let text = std::fs::read_to_string(path).map_err(Failure::file(path))?;
+    serde_json::from_str(&text).map_err(|cause| Failure::file(path)(cause.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_is_what_the_results_render_to() {
+        let recorded: Vec<Outcome> = read_json(&source(RESULTS)).unwrap();
+        let written = std::fs::read_to_string(process::root().join(PAGE)).unwrap();
+        assert!(written == page::whole(&recorded), "{PAGE} is stale: run `cargo xtask docs`");
+    }
+
+    #[test]
+    fn a_scenario_replaces_only_itself() {
+        let of = |name: &str, date: &str| Outcome {
+            scenario: name.into(),
+            date: date.into(),
+            ..Outcome::default()
+        };
+        let merged = merged(&[of("http1", "old"), of("tls", "old"), of("udp", "old")], &of("tls", "new"));
+        assert_eq!(merged, [of("http1", "old"), of("tls", "new"), of("udp", "old")]);
+    }
+}

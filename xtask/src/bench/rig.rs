@@ -1,0 +1,152 @@
+//! What all cases of a run share: programs, cores, ports and a folder.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use portcullis_golang::{Output, Program};
+
+use super::site::{Protocol, Site};
+use crate::process::{self, Failure};
+use crate::tools::{self, GO, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
+
+/// Servers listen below the ports that the kernel gives to clients, which a case of new connections uses up.
+const PORTS: std::ops::Range<u16> = 24_000..32_000;
+/// Room for 10,000 idle connections, in every program that is started.
+const OPEN_FILES: &str = "--nofile=20000:";
+
+pub(super) struct Rig {
+    /// The build that is measured.
+    pub(super) portcullis: PathBuf,
+    load: PathBuf,
+    folder: PathBuf,
+    next_port: AtomicU16,
+    keep: bool,
+}
+
+/// A server's port and files.
+pub(super) struct Place {
+    pub(super) port: u16,
+    pub(super) folder: PathBuf,
+    keep: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Core {
+    Proxy,
+    /// That of the backend too.
+    Load,
+}
+
+impl Rig {
+    /// Installs and builds what is missing.
+    pub(super) fn new(keep: bool) -> Result<Rig, Failure> {
+        tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD, GO])?;
+        let pid = std::process::id().to_string();
+        process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
+        let (sources, output) = (source("load"), Output::Package("."));
+        let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
+        Ok(Rig {
+            portcullis: portcullis_cluster_testing::controller::program()?,
+            load: load.build().map_err(Failure::other)?,
+            // In memory, lest the time of a change be that of a disk.
+            folder: format!("/dev/shm/portcullis-bench-{pid}").into(),
+            next_port: AtomicU16::new(PORTS.start),
+            keep,
+        })
+    }
+
+    pub(super) fn port(&self) -> Result<u16, Failure> {
+        let is_free =
+            |&port: &u16| TcpListener::bind(local(port)).is_ok() && UdpSocket::bind(local(port)).is_ok();
+        let mut untried = PORTS.map(|_| self.next_port.fetch_add(1, Ordering::Relaxed));
+        untried.find(is_free).ok_or_else(|| Failure::other("no port is free"))
+    }
+
+    pub(super) fn place(&self) -> Result<Place, Failure> {
+        let port = self.port()?;
+        let folder = self.folder.join(port.to_string());
+        fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
+        Ok(Place { port, folder, keep: self.keep })
+    }
+
+    /// A command of `testing/bench/load` for a site at a place.
+    pub(super) fn load(&self, verb: &str, site: &Site, place: &Place) -> Command {
+        let spoken = match site.protocol {
+            Protocol::Tcp | Protocol::Passthrough => Protocol::Http1,
+            other => other,
+        };
+        let mut command = Core::Load.command(&self.load);
+        command.args([verb, "-protocol", spoken.name(), "-address", &place.address().to_string()]);
+        command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
+        command.args(site.is_asked_over_tls().then_some("-tls"));
+        command
+    }
+
+    /// Tells a command to those who want to repeat it.
+    pub(super) fn shown<'c>(&self, command: &'c mut Command) -> &'c mut Command {
+        if self.keep {
+            println!("$ {}", process::describe(command));
+        }
+        command
+    }
+}
+
+impl Drop for Rig {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir(&self.folder); // stays if places were kept
+    }
+}
+
+impl Place {
+    pub(super) fn address(&self) -> SocketAddr {
+        local(self.port)
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        if !self.keep {
+            let _ = fs::remove_dir_all(&self.folder);
+        }
+    }
+}
+
+impl Core {
+    /// A command that runs on this core alone.
+    pub(super) fn command(self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new("taskset");
+        command.args(["-c", &(self as u8).to_string()]).arg(program).stdin(Stdio::null());
+        command
+    }
+
+    /// Works on this core alone: in a thread, so that nothing that is started later inherits it.
+    pub(super) fn run<T: Send>(self, work: impl FnOnce() -> Result<T, Failure> + Send) -> Result<T, Failure> {
+        let pinned = || {
+            let thread = fs::read_link("/proc/thread-self").map_err(Failure::other)?;
+            let mut pin = process::command("taskset", &["-cp", &(self as u8).to_string()]);
+            process::output(pin.args(thread.file_name()))?;
+            work()
+        };
+        std::thread::scope(|scope| scope.spawn(pinned).join())
+            .map_err(|_| Failure::other("a thread panicked"))?
+    }
+}
+
+pub(super) fn local(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// A file of `testing/bench`.
+pub(super) fn source(name: &str) -> PathBuf {
+    process::root().join("testing/bench").join(name)
+}
+
+/// Writes a file; its path.
+pub(super) fn write(path: PathBuf, content: impl AsRef<[u8]>) -> Result<PathBuf, Failure> {
+    fs::write(&path, content).map_err(Failure::file(&path))?;
+    Ok(path)
+}

@@ -1,0 +1,54 @@
+//! All that is measured, and the targets.
+
+mod connections;
+mod lifecycle;
+mod requests;
+mod routing;
+
+use super::case::Scenario;
+use super::site::{Key, Protocol, Site};
+
+const HTTP1: Site = Site::of(Protocol::Http1);
+const HTTPS: Site = HTTP1.secured(Key::P256);
+const HTTP2_OVER_TLS: Site = Site::of(Protocol::Http2).secured(Key::P256);
+
+/// Resident MB with 10,000 routes, before changes and after.
+const RESIDENT_AT_10_000: f64 = 80.0;
+
+/// In the order of a run and of the page.
+pub(super) fn all() -> Vec<Scenario> {
+    vec![
+        requests::http1(),
+        connections::http1_close(),
+        connections::tls(),
+        requests::http2(),
+        requests::grpc(),
+        requests::http3(),
+        routing::routes(),
+        routing::envoy_routes(),
+        routing::filters(),
+        connections::tcp(),
+        connections::udp(),
+        connections::tls_passthrough(),
+        requests::websocket(),
+        connections::idle(),
+        lifecycle::churn(),
+        lifecycle::start(),
+        lifecycle::control(),
+        lifecycle::at_rest(),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_names_one_contestant() {
+        for case in all().iter().flat_map(|scenario| &scenario.cases) {
+            for label in case.targets.iter().filter_map(|target| target.beside) {
+                assert_eq!(case.contestants().filter(|it| it.label == label).count(), 1, "{}", case.name);
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Large tables, and rules that do much.
+
+use super::{HTTP1, RESIDENT_AT_10_000};
+use crate::bench::case::{Case, Proxy, Scenario};
+use crate::bench::metric::Metric::{Cpu, Resident};
+use crate::bench::site::Routes;
+use crate::bench::trial::Trial;
+
+const ONE: &str = "one route";
+
+/// The one route gets the same requests, so that the configuration alone differs.
+fn beside_one(case: Case) -> Case {
+    case.beside(ONE, |it| it.site.routes = Routes::One)
+}
+
+fn table(name: &str, routes: Routes) -> Case {
+    Case::new(name, HTTP1.routed(routes), Trial::Wrk)
+}
+
+pub(super) fn routes() -> Scenario {
+    let case = |name, routes| beside_one(table(name, routes));
+    let judged = |name, routes| {
+        case(name, routes)
+            .beside_nginx()
+            .at_most_times(Cpu, 1.05, ONE)
+            .at_most(Resident, RESIDENT_AT_10_000)
+            .quick()
+    };
+    Scenario {
+        name: "routes",
+        about: "An HTTPRoute for each prefix, host, header value or expression; wrk spreads its requests over all in random order.\n\
+                \"One route\" is Portcullis with a single route that takes the same requests.",
+        cases: vec![
+            case("100 prefixes", Routes::Prefixes(100)),
+            case("1,000 prefixes", Routes::Prefixes(1000)),
+            judged("10,000 prefixes", Routes::Prefixes(10_000)),
+            judged("10,000 hosts", Routes::Hosts(10_000)),
+            case("1,000 values of a header", Routes::Headers(1000)),
+            case("1,000 regular expressions", Routes::Expressions(1000)).beside_nginx(),
+        ],
+    }
+}
+
+pub(super) fn envoy_routes() -> Scenario {
+    let mut case = table("10,000 prefixes", Routes::PackedPrefixes(10_000));
+    (case.subject.label, case.subject.proxy) = ("Envoy, steered", Proxy::SteeredEnvoy);
+    Scenario {
+        name: "envoy-routes",
+        about: "What a large host costs an Envoy that `portcullis run --envoy` configures: 625 routes of 16 rules beside one route.\n\
+                CPU and memory are those of both programs.",
+        cases: vec![beside_one(case).at_most_times(Cpu, 1.3, ONE).quick()],
+    }
+}
+
+pub(super) fn filters() -> Scenario {
+    let case = table("four filters", Routes::Filtered).beside("no filters", |it| it.site = HTTP1);
+    Scenario {
+        name: "filters",
+        about: "A rule that sets ten request headers, rewrites the path, allows an origin (CORS) and mirrors 1 % of requests.",
+        cases: vec![case.beside_nginx().quick()],
+    }
+}

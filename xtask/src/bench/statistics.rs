@@ -1,0 +1,67 @@
+//! From many turns to one figure.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Summary {
+    pub(super) median: f64,
+    pub(super) low: f64,
+    pub(super) high: f64,
+}
+
+impl Summary {
+    /// Nothing if there are no values, or one is no number. Four decimals are kept, which JSON gives back exactly.
+    pub(super) fn of(values: &[f64]) -> Option<Summary> {
+        let mut sorted = values.to_vec();
+        sorted.sort_by(f64::total_cmp);
+        let (low, high) = (*sorted.first()?, *sorted.last()?);
+        let median = sorted.get((sorted.len() - 1) / 2)?.midpoint(*sorted.get(sorted.len() / 2)?);
+        let [median, low, high] = [median, low, high].map(|value| (value * 1e4).round() / 1e4);
+        (low.is_finite() && high.is_finite()).then_some(Summary { median, low, high })
+    }
+
+    /// Of the ratios within each round in which both had a turn.
+    pub(super) fn of_ratios(ours: &[f64], theirs: &[f64]) -> Option<Summary> {
+        Summary::of(&ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect::<Vec<_>>())
+    }
+
+    /// Half the range, as a share of the median.
+    pub(super) fn spread(self) -> f64 {
+        if self.median == 0.0 { 0.0 } else { (self.high - self.low) / 2.0 / self.median.abs() }
+    }
+}
+
+/// By what share readings grew over their second half: from the tenth before the middle to the last tenth. Medians, because
+/// allocators take and give back in steps.
+pub(super) fn late_growth(readings: &[f64]) -> Option<f64> {
+    let tenth_before = |end: usize| Summary::of(readings.get(end - readings.len() / 10..end)?);
+    Some(tenth_before(readings.len())?.median / tenth_before(readings.len() / 2)?.median - 1.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_median_is_in_the_middle() {
+        assert_eq!(Summary::of(&[9.0, 1.0, 2.0]), Some(Summary { median: 2.0, low: 1.0, high: 9.0 }));
+        assert_eq!(Summary::of(&[4.0, 1.0, 2.0, 9.0]).unwrap().median, 3.0);
+        assert_eq!(Summary::of(&[9.0, 10.0, 11.0]).unwrap().spread(), 0.1);
+        assert_eq!(Summary::of(&[]), None);
+    }
+
+    /// The ratio of the medians would be 1.75 or so.
+    #[test]
+    fn ratios_are_taken_pair_by_pair() {
+        assert_eq!(Summary::of_ratios(&[1.0, 4.0, 3.0, 7.0], &[2.0, 8.0, 2.0]).unwrap().median, 0.5);
+        assert_eq!(Summary::of_ratios(&[1.0, 0.0], &[1.0, 0.0]), None);
+    }
+
+    #[test]
+    fn only_growth_that_goes_on_counts() {
+        let readings = |until: u8| (0..100).map(|n| f64::from(100 + n.min(until))).collect::<Vec<_>>();
+        assert_eq!(late_growth(&readings(30)), Some(0.0));
+        assert!(late_growth(&readings(100)).unwrap() > 0.3);
+        assert_eq!(late_growth(&[1.0]), None);
+    }
+}

@@ -1,0 +1,120 @@
+//! A run of scenarios: which, and where their outcomes go.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use clap::builder::PossibleValuesParser;
+
+use super::case::{Case, Scenario};
+use super::known::{self, Known};
+use super::outcome::{CaseOutcome, Outcome};
+use super::rig::Rig;
+use super::runner::{self, Effort};
+use super::{page, record, scenarios};
+use crate::process::{self, Failure};
+
+/// Which scenarios are run, and how.
+#[derive(clap::Args)]
+pub(super) struct Suite {
+    /// The scenarios to run.
+    #[arg(value_name = "NAME", required_unless_present_any = ["all", "quick"])]
+    #[arg(value_parser = PossibleValuesParser::new(scenarios::all().iter().map(|scenario| scenario.name)))]
+    names: Vec<String>,
+    /// Run every scenario in full: about 20 minutes.
+    #[arg(long, conflicts_with_all = ["names", "quick"])]
+    all: bool,
+    #[command(flatten)]
+    effort: Effort,
+    /// Only the cases whose name holds this text.
+    #[arg(long, value_name = "TEXT")]
+    case: Option<String>,
+    /// Another build of Portcullis, which has its turns too.
+    #[arg(long, value_name = "PROGRAM")]
+    beside: Option<PathBuf>,
+    /// Write the outcomes to this file as JSON.
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Replace these scenarios in testing/bench/results.json, and write docs/performance.md from it.
+    #[arg(long, conflicts_with_all = ["quick", "case", "beside"])]
+    record: bool,
+    /// Take the peers' figures as the known ones of this kind of machine, which has to be quiet.
+    #[arg(long, conflicts_with = "quick")]
+    learn: bool,
+    /// Print every command and keep the configurations, to repeat a case by hand.
+    #[arg(long)]
+    keep: bool,
+}
+
+impl Suite {
+    /// Runs all that was asked for, whatever becomes of a case; fails afterwards unless all is well.
+    pub(super) fn run(&self) -> Result<(), Failure> {
+        let chosen: Vec<Scenario> = scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
+        if chosen.is_empty() {
+            return Err(Failure::other("no case is chosen by these options"));
+        }
+        let rig = Rig::new(self.keep)?;
+        let mut known = Known::read()?;
+        let mut outcomes = Vec::new();
+        for scenario in chosen {
+            let outcome = self.measure(&rig, &known, scenario)?;
+            if self.learn {
+                known.learn(&outcome);
+                known.write()?;
+            }
+            if self.record {
+                record::replace(&outcome)?;
+            }
+            outcomes.push(outcome);
+            if let Some(path) = &self.json {
+                record::write_json(path, &outcomes)?;
+            }
+        }
+        println!("{}", page::targets(&outcomes));
+        match outcomes.iter().flat_map(|outcome| &outcome.cases).filter(|case| !case.passes()).count() {
+            0 => Ok(()),
+            cases => Err(Failure::Other(format!("cases that missed a target, were void or failed: {cases}"))),
+        }
+    }
+
+    fn choose(&self, mut scenario: Scenario) -> Option<Scenario> {
+        let named = self.names.is_empty() || self.names.iter().any(|name| name == scenario.name);
+        scenario.cases.retain(|case| match &self.case {
+            Some(text) => case.name.contains(text),
+            None => case.quick || !self.effort.quick,
+        });
+        (named && !scenario.cases.is_empty()).then_some(scenario)
+    }
+
+    fn measure(&self, rig: &Rig, known: &Known, scenario: Scenario) -> Result<Outcome, Failure> {
+        let start = Instant::now();
+        let mut outcome = Outcome {
+            scenario: scenario.name.to_owned(),
+            date: process::output(&mut process::command("date", &["-u", "+%F"]))?.trim().to_owned(),
+            machine: known::machine(),
+            command: format!("cargo xtask {}", std::env::args().skip(1).collect::<Vec<_>>().join(" ")),
+            cases: Vec::new(),
+        };
+        println!("{}", page::heading(&outcome));
+        for case in scenario.cases {
+            let mut measured = self.measure_case(rig, case);
+            if !self.learn {
+                known.judge(&outcome, &mut measured);
+            }
+            println!("{}", page::case(&measured));
+            outcome.cases.push(measured);
+        }
+        println!("{} took {} s.\n", scenario.name, start.elapsed().as_secs());
+        Ok(outcome)
+    }
+
+    fn measure_case(&self, rig: &Rig, case: Case) -> CaseOutcome {
+        let case = match &self.beside {
+            Some(program) => case.beside_build(program),
+            None => case,
+        };
+        match runner::run(rig, &case, self.effort) {
+            Ok(turns) => CaseOutcome::new(&case, &turns),
+            Err(failure) => CaseOutcome::failed(&case, &failure),
+        }
+    }
+}

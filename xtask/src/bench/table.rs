@@ -1,0 +1,48 @@
+//! Tables and numbers that read as well in a terminal as in Markdown.
+
+/// The first row is the head. So many columns hold `words` and stand left; the others stand right.
+pub(super) fn table(rows: &[Vec<String>], words: usize) -> String {
+    let width = |column: usize| {
+        rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).fold(3, usize::max)
+    };
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().enumerate().map(|(column, cell)| match width(column) {
+            width if column < words => format!("| {cell:<width$} "),
+            width => format!("| {cell:>width$} "),
+        });
+        cells.collect::<String>() + "|\n"
+    };
+    let Some((head, body)) = rows.split_first() else { return String::new() };
+    let dashes = |column| "-".repeat(width(column) - 1) + if column < words { "-" } else { ":" };
+    [head, &(0..head.len()).map(dashes).collect()].into_iter().chain(body).map(line).collect()
+}
+
+/// About three digits that matter, and thousands set apart.
+pub(super) fn number(value: f64) -> String {
+    match value.abs() {
+        0.0 => "0".to_owned(),
+        ..10.0 => format!("{value:.2}"),
+        ..100.0 => format!("{value:.1}"),
+        _ => thousands(value.round() as i64),
+    }
+}
+
+fn thousands(whole: i64) -> String {
+    match whole / 1000 {
+        0 => whole.to_string(),
+        more => format!("{},{:03}", thousands(more), whole.abs() % 1000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_the_digits_that_matter() {
+        assert_eq!(
+            [0.0, -0.954, 12.34, 999.6, 1_002_030.0].map(number),
+            ["0", "-0.95", "12.3", "1,000", "1,002,030"]
+        );
+    }
+}

@@ -1,0 +1,37 @@
+//! Turns of datagrams.
+
+use std::time::Duration;
+
+use super::Ready;
+use super::datagrams::{Backend, Run, Shape};
+use super::stand::{Work, cost};
+use crate::bench::case::Contestant;
+use crate::bench::metric::Sample;
+use crate::bench::rig::Rig;
+use crate::bench::server::Server;
+use crate::process::Failure;
+
+/// Of this many datagrams one may be lost.
+const LOST_ONE_OF: u64 = 10_000;
+/// Turns are this much shorter than others, and still count as many datagrams as those do requests.
+const SHORTER: u32 = 3;
+
+pub(super) fn prepare<'a>(
+    rig: &Rig,
+    who: &Contestant,
+    shape: Shape,
+    time: Duration,
+) -> Result<Ready<'a>, Failure> {
+    let backend = Backend::new().map_err(Failure::other)?;
+    let proxy = Server::proxy(rig, who, backend.address().map_err(Failure::other)?.port())?;
+    let mut run = Run::new(backend, proxy.place.address(), shape).map_err(Failure::other)?;
+    Ok(Ready::to(move || cost(&proxy, || pass(&mut run, time / SHORTER))))
+}
+
+fn pass(run: &mut Run, time: Duration) -> Result<Work, Failure> {
+    let passed = run.through(time).map_err(Failure::other)?;
+    if passed.lost > passed.datagrams / LOST_ONE_OF {
+        return Err(Failure::Other(format!("datagrams were lost: {passed:?}")));
+    }
+    Ok(Work { count: passed.datagrams, seconds: passed.time.as_secs_f64(), figures: Sample::new() })
+}
