@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tick is how finely requests are timed. Finer ticks would cost the core of the load more than its requests do.
-const tick = 200 * time.Microsecond
+// tick is how finely requests are timed. Finer ticks would cost the core of the load more than its requests do. It does not
+// divide the kernel's own tick, which tells user time from system time and would always meet a request at the same point.
+const tick = 211 * time.Microsecond
 
 // clock ticks by a timer of the kernel: Go's own are up to a millisecond late while the program waits for the network.
 type clock struct {

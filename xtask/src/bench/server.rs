@@ -10,12 +10,15 @@ use super::case::{Contestant, Proxy};
 use super::rig::{Core, Place, Rig, local, write};
 use super::site::Site;
 use super::{manifests, peers};
+use crate::measure::Reading;
 use crate::process::{self, Failure};
 
 /// How long a server may take to start, or to answer.
 const PATIENCE: Duration = Duration::from_secs(180);
 /// How often a starting server is asked; answering takes from the time that is measured.
 const ASKING: Duration = Duration::from_millis(5);
+/// A server that takes next to no CPU for so long has come to rest.
+const QUIET: Duration = Duration::from_millis(50);
 
 /// A server that ends with this value.
 pub(super) struct Server {
@@ -87,6 +90,19 @@ impl Server {
         }
         server.start = began.elapsed();
         Ok(server)
+    }
+
+    /// Waits until the server has done what its start left to do, which is no cost of requests.
+    pub(super) fn settle(&self) -> Result<(), Failure> {
+        let began = Instant::now();
+        while began.elapsed() < PATIENCE {
+            let before = Reading::of(self.pid());
+            std::thread::sleep(QUIET);
+            if Reading::of(self.pid()).since(&before).total < QUIET / 50 {
+                return Ok(());
+            }
+        }
+        Err(Failure::other("it does not come to rest"))
     }
 
     pub(super) fn pid(&self) -> u32 {

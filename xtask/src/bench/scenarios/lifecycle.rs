@@ -16,11 +16,13 @@ pub(super) fn churn() -> Scenario {
                 Times run from the file's rename to the first new answer, so they include the millisecond for which the watcher\n\
                 waits for further events. \"An hour's worth\" is 12,000 changes in a minute under 5,000 requests a second, each of\n\
                 which also replaces a route, host, Service and EndpointSlice with ones of new names; late growth is that of RSS\n\
-                over the second half.",
+                over the second half. Changes that come faster than they are taken in are served as one.",
         cases: vec![
             timed("one change, no other routes", 0),
             timed("one change among 10,000", 10_000).quick(),
             among("every 5 ms among 10,000, saturated", 10_000, Trial::Churn).quick(),
+            // A small leak shows sooner in a small process.
+            among("an hour's worth, no other routes", 0, Trial::Endurance).at_most(Growth, 2.0),
             among("an hour's worth among 10,000", 10_000, Trial::Endurance)
                 .at_most(Growth, 2.0)
                 .at_most(Resident, RESIDENT_AT_10_000),

@@ -43,6 +43,7 @@ impl<'a> Stand<'a> {
     pub(super) fn warm(rig: &'a Rig, who: &'a Contestant) -> Result<Stand<'a>, Failure> {
         let backend = Server::backend(rig, &who.site)?;
         let proxy = Server::proxy(rig, who, backend.place.port)?;
+        proxy.settle()?;
         let asked =
             if who.trial.changes_a_route() { format!("{HOST} /changing\n") } else { who.site.requests() };
         let requests = write(proxy.place.folder.join("requests"), asked)?;
