@@ -1,5 +1,6 @@
 //! Who read whom, and what may be stale.
 
+mod readers;
 mod reads;
 mod waves;
 
@@ -9,8 +10,10 @@ use std::mem;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use hashbrown::{HashMap, HashSet, HashTable};
+use hashbrown::HashTable;
+use smallvec::SmallVec;
 
+use self::readers::Readers;
 use super::{Dam, Erased, Query, Value};
 use crate::view::Input;
 
@@ -29,34 +32,34 @@ enum State {
 }
 
 enum Subject {
-    Input(Input),
-    Query(Arc<dyn Erased>, u64),
+    Input(Box<Input>),
+    Query(Arc<dyn Erased>),
 }
 
+/// There are eight for a route, so a usual one allocates nothing for its edges.
 struct Node {
     subject: Subject,
+    /// Of the subject.
+    hash: u64,
     value: Option<Value>,
     state: State,
     pinned: bool,
     /// The last run that read this node, so that it is noted once.
     read_by: u64,
-    /// Which of those it read may have changed in this wave.
-    suspects: Vec<NodeId>,
     revises: bool,
     dam: Option<Dam>,
     /// Whether an input that it read has changed in this wave.
     input_changed: bool,
     /// If it revises, also some that it has forgotten since: their `readers` tell.
-    reads: Vec<NodeId>,
-    readers: HashSet<NodeId, FixedState>,
+    reads: SmallVec<[NodeId; 4]>,
+    readers: Readers,
 }
 
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: Vec<Option<Node>>,
     free: Vec<NodeId>,
-    inputs: HashMap<Input, NodeId, FixedState>,
-    queries: HashTable<NodeId>,
+    by_subject: HashTable<NodeId>,
     hasher: FixedState,
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
@@ -72,24 +75,33 @@ impl Graph {
         self.nodes.get_mut(id.0 as usize)?.as_mut()
     }
 
-    fn add(&mut self, subject: Subject, state: State) -> NodeId {
+    fn add(&mut self, subject: Subject, hash: u64, state: State) -> NodeId {
         let (revises, dam) = match &subject {
-            Subject::Query(query, _) => (query.revises(), query.as_dam()),
+            Subject::Query(query) => (query.revises(), query.as_dam()),
             Subject::Input(_) => (false, None),
         };
         let node = Node {
             subject,
+            hash,
             value: None,
             state,
             pinned: false,
             read_by: 0,
-            suspects: Vec::new(),
             revises,
             dam,
             input_changed: false,
-            reads: Vec::new(),
-            readers: HashSet::default(),
+            reads: SmallVec::new(),
+            readers: Readers::NONE,
         };
+        let id = self.place(node);
+        let nodes = &self.nodes;
+        let hash_of =
+            |id: &NodeId| nodes.get(id.0 as usize).and_then(Option::as_ref).map_or(0, |node| node.hash);
+        self.by_subject.insert_unique(hash, id, hash_of);
+        id
+    }
+
+    fn place(&mut self, node: Node) -> NodeId {
         if let Some(id) = self.free.pop()
             && let Some(slot) = self.nodes.get_mut(id.0 as usize)
         {
@@ -101,31 +113,30 @@ impl Graph {
         id
     }
 
+    fn find(&self, hash: u64, is_it: impl Fn(&Subject) -> bool) -> Option<NodeId> {
+        self.by_subject.find(hash, |id| self.node(*id).is_some_and(|node| is_it(&node.subject))).copied()
+    }
+
+    fn find_input(&self, input: &Input) -> Option<NodeId> {
+        self.find(
+            self.hasher.hash_one(input),
+            |subject| matches!(subject, Subject::Input(other) if **other == *input),
+        )
+    }
+
     pub(super) fn input_node(&mut self, input: Input) -> NodeId {
-        if let Some(id) = self.inputs.get(&input) {
-            return *id;
-        }
-        let id = self.add(Subject::Input(input.clone()), State::Clean);
-        self.inputs.insert(input, id);
-        id
+        self.find_input(&input).unwrap_or_else(|| {
+            let hash = self.hasher.hash_one(&input);
+            self.add(Subject::Input(Box::new(input)), hash, State::Clean)
+        })
     }
 
     pub(super) fn query_node<Q: Query>(&mut self, query: &Q) -> NodeId {
         let hash = self.hasher.hash_one((TypeId::of::<Q>(), query));
-        let found = self.queries.find(hash, |id| match self.node(*id).map(|node| &node.subject) {
-            Some(Subject::Query(other, _)) => other.as_any().downcast_ref::<Q>() == Some(query),
-            _ => false,
+        let found = self.find(hash, |subject| {
+            matches!(subject, Subject::Query(other) if other.as_any().downcast_ref::<Q>() == Some(query))
         });
-        if let Some(id) = found {
-            return *id;
-        }
-        let id = self.add(Subject::Query(Arc::new(query.clone()), hash), State::Dirty);
-        let nodes = &self.nodes;
-        self.queries.insert_unique(hash, id, |id| match nodes.get(id.0 as usize) {
-            Some(Some(Node { subject: Subject::Query(_, hash), .. })) => *hash,
-            _ => 0,
-        });
-        id
+        found.unwrap_or_else(|| self.add(Subject::Query(Arc::new(query.clone())), hash, State::Dirty))
     }
 
     pub(super) fn value(&self, id: NodeId) -> Option<Value> {
@@ -134,7 +145,7 @@ impl Graph {
 
     pub(super) fn query(&self, id: NodeId) -> Option<Arc<dyn Erased>> {
         match &self.node(id)?.subject {
-            Subject::Query(query, _) => Some(Arc::clone(query)),
+            Subject::Query(query) => Some(Arc::clone(query)),
             Subject::Input(_) => None,
         }
     }
@@ -165,10 +176,11 @@ impl Graph {
 
     /// The suspects of a node, and whether all of them must be asked: its query revises, and no input is amiss.
     pub(super) fn take_suspects(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
-        let Some(node) = self.node_mut(id) else { return (Vec::new(), false) };
-        let revises =
-            node.state != State::Clean && node.value.is_some() && !node.input_changed && node.revises;
-        (mem::take(&mut node.suspects), revises)
+        let Some(node) = self.node(id).filter(|node| node.state != State::Clean) else {
+            return (Vec::new(), false);
+        };
+        let revises = node.value.is_some() && !node.input_changed && node.revises;
+        (self.waves.take_suspects(id), revises)
     }
 
     /// Whether a node need not run: it is clean, or a suspect whose suspects have all been asked.
@@ -188,10 +200,9 @@ impl Graph {
         self.waves.forget(id);
         let Some(node) = self.node_mut(id) else { return };
         node.state = State::Clean;
-        node.suspects.clear();
         node.input_changed = false;
         let equal = match (&node.value, &node.subject) {
-            (Some(old), Subject::Query(query, _)) => query.same(old, &value),
+            (Some(old), Subject::Query(query)) => query.same(old, &value),
             _ => false,
         };
         if !equal {
@@ -206,15 +217,8 @@ impl Graph {
             let Some(node) = slot.take_if(|node| node.readers.is_empty() && !node.pinned) else { continue };
             self.free.push(id);
             self.waves.forget(id);
-            match &node.subject {
-                Subject::Input(input) => {
-                    self.inputs.remove(input);
-                }
-                Subject::Query(_, hash) => {
-                    if let Ok(entry) = self.queries.find_entry(*hash, |other| *other == id) {
-                        entry.remove();
-                    }
-                }
+            if let Ok(entry) = self.by_subject.find_entry(node.hash, |other| *other == id) {
+                entry.remove();
             }
             for read in node.reads {
                 self.leave(id, read);

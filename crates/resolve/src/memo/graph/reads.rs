@@ -11,11 +11,11 @@ impl Graph {
     /// A query has read these and nothing else.
     pub(crate) fn replace_reads(&mut self, id: NodeId, reads: Vec<NodeId>) {
         let Some(node) = self.node_mut(id) else { return };
-        if !node.revises && node.reads == reads {
+        if !node.revises && *node.reads == *reads {
             return;
         }
         let kept: HashSet<NodeId, FixedState> = reads.iter().copied().collect();
-        let old = mem::replace(&mut node.reads, reads);
+        let old = mem::replace(&mut node.reads, reads.into_iter().collect());
         for read in &kept {
             if let Some(read) = self.node_mut(*read) {
                 read.readers.insert(id);
@@ -31,12 +31,12 @@ impl Graph {
         more.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
         let Some(mut reads) = self.node_mut(id).map(|node| mem::take(&mut node.reads)) else { return };
         if reads.len() + more.len() > reads.capacity() {
-            reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(&id)));
+            reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(id)));
             reads.sort_unstable();
             reads.dedup();
             reads.reserve(reads.len() + more.len());
         }
-        reads.append(&mut more);
+        reads.extend(more);
         if let Some(node) = self.node_mut(id) {
             node.reads = reads;
         }
@@ -44,7 +44,7 @@ impl Graph {
 
     pub(crate) fn leave(&mut self, reader: NodeId, read: NodeId) {
         if let Some(node) = self.node_mut(read) {
-            node.readers.remove(&reader);
+            node.readers.remove(reader);
             if node.readers.is_empty() && !node.pinned {
                 self.orphans.push(read);
             }

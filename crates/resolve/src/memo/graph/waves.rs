@@ -15,6 +15,8 @@ use crate::view::Input;
 pub(super) struct Waves {
     pinned: Vec<NodeId>,
     dams: BTreeSet<(Dam, NodeId)>,
+    /// Which of those that a query has read may have changed.
+    suspects: BTreeMap<NodeId, Vec<NodeId>>,
     /// For queries that revise.
     news: BTreeMap<NodeId, News>,
 }
@@ -29,6 +31,11 @@ impl Waves {
     /// A query is up to date, or gone.
     pub(super) fn forget(&mut self, id: NodeId) {
         self.news.remove(&id);
+        self.suspects.remove(&id);
+    }
+
+    pub(super) fn take_suspects(&mut self, id: NodeId) -> Vec<NodeId> {
+        self.suspects.remove(&id).unwrap_or_default()
     }
 }
 
@@ -80,11 +87,11 @@ impl Graph {
     }
 
     fn readers(&self, id: NodeId) -> Vec<NodeId> {
-        self.node(id).map_or_else(Vec::new, |node| node.readers.iter().copied().collect())
+        self.node(id).map_or_else(Vec::new, |node| node.readers.to_vec())
     }
 
     fn readers_of_input(&self, input: &Input) -> Vec<NodeId> {
-        self.inputs.get(input).map_or_else(Vec::new, |id| self.readers(*id))
+        self.find_input(input).map_or_else(Vec::new, |id| self.readers(id))
     }
 
     fn make_dirty(&mut self, id: NodeId) {
@@ -100,8 +107,8 @@ impl Graph {
                 continue;
             }
             for reader in self.readers(below) {
+                self.waves.suspects.entry(reader).or_default().push(below);
                 let Some(node) = self.node_mut(reader) else { continue };
-                node.suspects.push(below);
                 if node.state == State::Clean {
                     node.state = State::Suspect;
                     wave.push(reader);

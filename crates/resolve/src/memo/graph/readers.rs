@@ -1,0 +1,95 @@
+//! Who reads a node: a handful for nearly all, and thousands for a few.
+
+use foldhash::fast::FixedState;
+use hashbrown::HashSet;
+
+use super::NodeId;
+
+/// As many as fit beside the pointer to more.
+const FEW: usize = 5;
+
+/// A set of nodes.
+pub(super) enum Readers {
+    /// The first so many of these.
+    Few(u8, [NodeId; FEW]),
+    Many(Box<HashSet<NodeId, FixedState>>),
+}
+
+impl Readers {
+    pub(super) const NONE: Readers = Readers::Few(0, [NodeId(0); FEW]);
+
+    pub(super) fn is_empty(&self) -> bool {
+        matches!(self, Readers::Few(0, _))
+    }
+
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        match self {
+            Readers::Few(len, few) => few.iter().take((*len).into()).any(|reader| *reader == id),
+            Readers::Many(many) => many.contains(&id),
+        }
+    }
+
+    pub(super) fn to_vec(&self) -> Vec<NodeId> {
+        match self {
+            Readers::Few(len, few) => few.iter().take((*len).into()).copied().collect(),
+            Readers::Many(many) => many.iter().copied().collect(),
+        }
+    }
+
+    /// Whether it is new.
+    pub(super) fn insert(&mut self, id: NodeId) -> bool {
+        if self.contains(id) {
+            return false;
+        }
+        match self {
+            Readers::Few(len, few) => match few.get_mut(usize::from(*len)) {
+                Some(free) => (*free, *len) = (id, *len + 1),
+                None => *self = Readers::Many(Box::new(few.iter().copied().chain([id]).collect())),
+            },
+            Readers::Many(many) => drop(many.insert(id)),
+        }
+        true
+    }
+
+    pub(super) fn remove(&mut self, id: NodeId) {
+        match self {
+            Readers::Few(len, few) => {
+                if let Some(place) = few.iter().take((*len).into()).position(|reader| *reader == id) {
+                    *len -= 1;
+                    few.swap(place, (*len).into());
+                }
+            }
+            Readers::Many(many) => {
+                if many.remove(&id) && many.is_empty() {
+                    *self = Readers::NONE;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn readers_are_a_set(edits in prop::collection::vec((any::<bool>(), (0..8_u32).prop_map(NodeId)), 0..200)) {
+            let (mut readers, mut oracle) = (Readers::NONE, BTreeSet::new());
+            for (comes, id) in edits {
+                if comes {
+                    prop_assert_eq!(readers.insert(id), oracle.insert(id));
+                } else {
+                    readers.remove(id);
+                    oracle.remove(&id);
+                }
+                prop_assert_eq!(readers.is_empty(), oracle.is_empty());
+                prop_assert_eq!(&BTreeSet::from_iter(readers.to_vec()), &oracle);
+            }
+        }
+    }
+}
