@@ -130,7 +130,7 @@ impl Run {
         self.warn_of_ports(control);
         let (model, is_bound) = (control.model(), |address| control.is_bound(address));
         let (samples, has_routes) = (samples(&model, offset, is_bound), has_routes(&model, is_bound));
-        output::print(&announcement(&samples, has_routes, control.stand_ins(), admin, Paint::stdout()))
+        output::print(&announcement(samples, has_routes, control.stand_ins(), admin, Paint::stdout()))
     }
 
     /// The listening sockets that this process is given, and the process that it takes over from.

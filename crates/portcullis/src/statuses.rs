@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{Timestamp, Unit};
 use portcullis_api::ObjectKey;
+use portcullis_api::status::{Condition, ConditionStatus};
 use portcullis_resolve::Status;
 use serde_json::Value;
 
@@ -88,15 +89,17 @@ impl Statuses {
         flips
     }
 
-    /// The same for who wants to know only what goes wrong and what is mended: routes with which all is well, the many, are
-    /// not remembered.
+    /// The same for who wants to know only what goes wrong and what is mended: routes and ListenerSets, the many, are
+    /// remembered only from when something is wrong with them until all is well.
     pub(crate) fn follow(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Flip> {
-        let is_well = status.is_some_and(is_route_that_is_well);
-        if is_well && !self.latest.contains_key(object) {
+        let is_well = |condition: &Condition| is_good(&condition.condition_type, condition.status.as_str());
+        let may_be_well =
+            |condition: &Condition| is_well(condition) || condition.status == ConditionStatus::Unknown;
+        if !self.latest.contains_key(object) && is_one_of_many_with(status, may_be_well) {
             return Vec::new();
         }
         let flips = self.update(object, status.map(status_json), now);
-        if is_well {
+        if is_one_of_many_with(status, is_well) {
             self.latest.remove(object);
         }
         flips
@@ -123,10 +126,15 @@ impl Statuses {
     }
 }
 
-fn is_route_that_is_well(status: &Status) -> bool {
-    let Status::Route(route) = status else { return false };
-    let mut conditions = route.parents.iter().flat_map(|parent| &parent.conditions);
-    conditions.all(|condition| is_good(&condition.condition_type, condition.status.as_str()))
+/// Whether it is the status of a route or ListenerSet, all of whose conditions are so.
+fn is_one_of_many_with(status: Option<&Status>, is_so: impl Fn(&Condition) -> bool) -> bool {
+    match status {
+        Some(Status::Route(route)) => route.parents.iter().flat_map(|parent| &parent.conditions).all(is_so),
+        Some(Status::ListenerSet(set)) => {
+            set.listeners.iter().flat_map(|listener| &listener.conditions).chain(&set.conditions).all(is_so)
+        }
+        _ => false,
+    }
 }
 
 /// Gives each condition of `after` the time of its last transition and tells which differ from `before`.
@@ -212,6 +220,19 @@ mod tests {
         assert_eq!(time(&statuses), "4");
         statuses.update(&gateway, None, "5");
         assert_eq!(statuses.items(), []);
+    }
+
+    #[test]
+    fn a_route_is_remembered_from_its_fault_until_it_is_mended() {
+        let (route, mut statuses) = (ObjectKey::new(Kind::HttpRoute, "edge", "web"), Statuses::default());
+        let seen = ["True", "False", "False", "True", "True"].map(|accepted| {
+            let conditions = json!([{"type": "Accepted", "status": accepted, "reason": "R", "message": "m"}]);
+            let parent = json!({"group": "", "kind": "Gateway", "name": "g"});
+            let parent = json!({"parentRef": parent, "controllerName": "a.test/b", "conditions": conditions});
+            let status = Status::Route(serde_json::from_value(json!({"parents": [parent]})).unwrap());
+            (statuses.follow(&route, Some(&status), "1").len(), statuses.items().len())
+        });
+        assert_eq!(seen, [(0, 0), (1, 1), (0, 1), (1, 0), (0, 0)]);
     }
 
     /// A listener that recovers is Unknown until its port is bound, and its recovery is news all the same.

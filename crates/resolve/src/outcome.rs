@@ -1,5 +1,7 @@
 //! What is said about an object.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use portcullis_api::envoy_proxy::EnvoyProxyStatus;
@@ -45,6 +47,25 @@ impl Outcome {
             }
         }
         let diagnostics = if diagnostics.is_empty() { Arc::default() } else { diagnostics.into() };
-        Outcome { status: status.map(Arc::new), diagnostics }
+        Outcome { status: status.map(shared), diagnostics }
     }
+}
+
+/// The status, in the memory of an equal one if that was lately made: what is said of the routes of a parent is mostly the same.
+fn shared(status: Status) -> Arc<Status> {
+    const REMEMBERED: usize = 8;
+    thread_local! {
+        static RECENT: RefCell<VecDeque<Arc<Status>>> = const { RefCell::new(VecDeque::new()) };
+    }
+    if !matches!(status, Status::Route(_)) {
+        return Arc::new(status);
+    }
+    RECENT.with_borrow_mut(|recent| {
+        recent.iter().find(|known| ***known == status).cloned().unwrap_or_else(|| {
+            let status = Arc::new(status);
+            recent.push_front(Arc::clone(&status));
+            recent.truncate(REMEMBERED);
+            status
+        })
+    })
 }

@@ -64,7 +64,7 @@ enum Root {
     Ports,
     Outcome(ObjectKey, Form),
     Clusters(ObjectKey),
-    Endpoints(EndpointsKey),
+    Endpoints(Box<EndpointsKey>),
 }
 
 /// How an object is known.
@@ -237,7 +237,7 @@ impl Resolver {
                 }
                 Some(Root::Clusters(object)) => self.backends.lead(object, clusters(&view, object)),
                 Some(Root::Endpoints(key)) => {
-                    let endpoints = view.get(&EndpointsOf { key: key.clone() });
+                    let endpoints = view.get(&EndpointsOf { key: (**key).clone() });
                     self.backends.set_endpoints(&endpoints);
                 }
                 None => {} // abandoned above
@@ -288,7 +288,7 @@ impl Resolver {
             let node = self.memo.pin(&query);
             let endpoints = View::new(store, &self.engine, &self.memo).get(&query);
             self.backends.set_endpoints(&endpoints);
-            self.roots.insert(node, Root::Endpoints(key.clone()));
+            self.roots.insert(node, Root::Endpoints(Box::new(key.clone())));
             self.by_endpoints.insert(key, node);
         }
     }

@@ -18,25 +18,26 @@ const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could s
 
 /// What is served, in a form to be copied into a shell, and where to look next.
 pub(super) fn announcement(
-    samples: &[Sample],
+    samples: impl IntoIterator<Item = Sample>,
     has_routes: bool,
     stand_ins: usize,
     admin: Option<SocketAddr>,
     paint: Paint,
 ) -> String {
-    let mut text = match samples.is_empty() {
+    let mut samples = samples.into_iter();
+    let shown: Vec<Sample> = samples.by_ref().take(SHOWN).collect();
+    let mut text = match shown.is_empty() {
         true if has_routes => WITHOUT_SAMPLE.to_owned(),
         true => NOTHING.to_owned(),
         false => format!("{}\n", paint.strong("Serves, among others:")),
     };
-    let shown = samples.iter().take(SHOWN);
-    let width = shown.clone().map(|sample| sample.command.chars().count()).max().unwrap_or_default();
+    let width = shown.iter().map(|sample| sample.command.chars().count()).max().unwrap_or_default();
     for sample in shown {
         let leads_to = paint.faint(format!("# {}", sample.leads_to));
         let _ = writeln!(text, "  {:<width$}  {leads_to}", sample.command);
     }
-    if samples.len() > SHOWN {
-        let _ = writeln!(text, "  and {} rules more", samples.len() - SHOWN);
+    if let more @ 1.. = samples.count() {
+        let _ = writeln!(text, "  and {more} rules more");
     }
     if stand_ins > 0 {
         let plural = if stand_ins == 1 { "" } else { "s" };
@@ -57,12 +58,12 @@ mod tests {
     fn where_nothing_is_served_it_says_where_to_look() {
         let admin = Some("127.0.0.1:9975".parse().unwrap());
         assert_eq!(
-            announcement(&[], false, 0, admin, Paint::PLAIN),
+            announcement([], false, 0, admin, Paint::PLAIN),
             format!(
                 "{NOTHING}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
             )
         );
-        assert!(announcement(&[], false, 2, None, Paint::PLAIN).contains("2 stand-ins"));
-        assert_eq!(announcement(&[], true, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
+        assert!(announcement([], false, 2, None, Paint::PLAIN).contains("2 stand-ins"));
+        assert_eq!(announcement([], true, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
     }
 }

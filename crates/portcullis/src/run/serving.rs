@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, BindAddress, ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, PathMatch, Port,
-    Route, Rule, Target, Transport, ValueMatch,
+    Action, BindAddress, ClusterKey, HostPattern, Listener, ListenerProtocol, Match, Model, PathMatch, Route,
+    Rule, Target, Transport, ValueMatch,
 };
 
 use crate::address::reachable;
@@ -29,20 +29,16 @@ pub(crate) fn samples(
     model: &Model,
     port_offset: u16,
     is_bound: impl Fn(BindAddress) -> bool,
-) -> Vec<Sample> {
+) -> impl Iterator<Item = Sample> {
     let mut seen = HashSet::new();
-    let mut samples = Vec::new();
-    for (address, port) in model.ports.iter().filter(|(address, _)| is_bound(**address)) {
-        if address.transport == Transport::Udp && port.speaks_quic() {
-            continue; // what comes by HTTP/3 comes by the others too
-        }
-        // What listens on several addresses is the same everywhere: show the first.
-        if !seen.insert((address.port, Arc::as_ptr(port))) {
-            continue;
-        }
-        of_port(model, *address, port, port_offset, &mut samples);
-    }
-    samples
+    let bound = model.ports.iter().filter(move |(address, _)| is_bound(**address));
+    // What comes by HTTP/3 comes by the others too, and what listens on several addresses is the same everywhere.
+    let ports = bound.filter(|(address, port)| !(address.transport == Transport::Udp && port.speaks_quic()));
+    let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
+    ports.flat_map(move |(address, port)| {
+        let number = address.port.saturating_add(port_offset);
+        port.listeners.iter().flat_map(move |listener| of_listener(model, listener, *address, number))
+    })
 }
 
 /// Whether anything is served by what is bound.
@@ -52,21 +48,23 @@ pub(crate) fn has_routes(model: &Model, is_bound: impl Fn(BindAddress) -> bool) 
     listeners.any(|listener| !listener.routes.is_empty() || !listener.grpc_routes.is_empty())
 }
 
-fn of_port(model: &Model, address: BindAddress, port: &Port, port_offset: u16, samples: &mut Vec<Sample>) {
-    for listener in &port.listeners {
-        samples.extend(below::samples(listener, address, address.port.saturating_add(port_offset)));
-        let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
-        routes.sort_by(|one, other| one.origin.cmp(&other.origin));
-        for route in routes {
-            let Some(host) = host(listener, route) else { continue };
-            let site =
-                Site { address, listener, host: &host, port: address.port.saturating_add(port_offset) };
-            samples.extend(route.rules.iter().filter_map(|rule| {
-                let command = rule.matches.iter().find_map(|candidate| site.command(candidate))?;
-                Some(Sample { command, leads_to: leads_to(model, rule) })
-            }));
-        }
-    }
+fn of_listener(
+    model: &Model,
+    listener: &Listener,
+    address: BindAddress,
+    port: u16,
+) -> impl Iterator<Item = Sample> {
+    let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
+    routes.sort_by(|one, other| one.origin.cmp(&other.origin));
+    let routes = routes.into_iter().filter_map(|route| Some((route, host(listener, route)?)));
+    let of_routes = routes.flat_map(move |(route, host)| {
+        route.rules.iter().filter_map(move |rule| {
+            let site = Site { address, listener, host: &host, port };
+            let command = rule.matches.iter().find_map(|candidate| site.command(candidate))?;
+            Some(Sample { command, leads_to: leads_to(model, rule) })
+        })
+    });
+    below::samples(listener, address, port).into_iter().chain(of_routes)
 }
 
 /// A host that both the listener and the route take; `None` where any will do is the address itself.

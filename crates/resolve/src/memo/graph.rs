@@ -1,5 +1,6 @@
 //! Who read whom, and what may be stale.
 
+mod nodes;
 mod readers;
 mod reads;
 mod waves;
@@ -13,6 +14,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use smallvec::SmallVec;
 
+use self::nodes::Nodes;
 use self::readers::Readers;
 use super::{Dam, Erased, Query, Value};
 use crate::view::Input;
@@ -57,8 +59,7 @@ struct Node {
 
 #[derive(Default)]
 pub(crate) struct Graph {
-    nodes: Vec<Option<Node>>,
-    free: Vec<NodeId>,
+    nodes: Nodes,
     by_subject: HashTable<NodeId>,
     hasher: FixedState,
     /// Nodes that have lost their last reader.
@@ -68,11 +69,11 @@ pub(crate) struct Graph {
 
 impl Graph {
     fn node(&self, id: NodeId) -> Option<&Node> {
-        self.nodes.get(id.0 as usize)?.as_ref()
+        self.nodes.get(id)
     }
 
     fn node_mut(&mut self, id: NodeId) -> Option<&mut Node> {
-        self.nodes.get_mut(id.0 as usize)?.as_mut()
+        self.nodes.get_mut(id)
     }
 
     fn add(&mut self, subject: Subject, hash: u64, state: State) -> NodeId {
@@ -93,23 +94,8 @@ impl Graph {
             reads: SmallVec::new(),
             readers: Readers::NONE,
         };
-        let id = self.place(node);
-        let nodes = &self.nodes;
-        let hash_of =
-            |id: &NodeId| nodes.get(id.0 as usize).and_then(Option::as_ref).map_or(0, |node| node.hash);
-        self.by_subject.insert_unique(hash, id, hash_of);
-        id
-    }
-
-    fn place(&mut self, node: Node) -> NodeId {
-        if let Some(id) = self.free.pop()
-            && let Some(slot) = self.nodes.get_mut(id.0 as usize)
-        {
-            *slot = Some(node);
-            return id;
-        }
-        let id = NodeId(u32::try_from(self.nodes.len()).unwrap_or(u32::MAX));
-        self.nodes.push(Some(node));
+        let id = self.nodes.insert(node);
+        self.by_subject.insert_unique(hash, id, |id| self.nodes.get(*id).map_or(0, |node| node.hash));
         id
     }
 
@@ -213,9 +199,8 @@ impl Graph {
 
     pub(super) fn collect(&mut self) {
         while let Some(id) = self.orphans.pop() {
-            let Some(slot) = self.nodes.get_mut(id.0 as usize) else { continue };
-            let Some(node) = slot.take_if(|node| node.readers.is_empty() && !node.pinned) else { continue };
-            self.free.push(id);
+            let is_unread = |node: &mut Node| node.readers.is_empty() && !node.pinned;
+            let Some(node) = self.nodes.remove_if(id, is_unread) else { continue };
             self.waves.forget(id);
             if let Ok(entry) = self.by_subject.find_entry(node.hash, |other| *other == id) {
                 entry.remove();
@@ -228,6 +213,6 @@ impl Graph {
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.nodes.iter().flatten().count()
+        self.by_subject.len()
     }
 }

@@ -3,8 +3,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portcullis_model::{
     Age, ClusterKey, Endpoint, EndpointAddress, Endpoints, EndpointsKey, Failure, FailureReason, Forward,
-    HeaderMatch, HeaderName, ListenerFilters, ListenerId, Origin, Pattern, QueryMatch, Redirect, RouteOrder,
-    RuleId, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
+    HeaderMatch, HeaderName, ListenerFilters, ListenerId, Origin, Pattern, Port, QueryMatch, Redirect,
+    RouteOrder, RuleId, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
 
 use super::*;
@@ -79,7 +79,7 @@ fn model(addresses: &[IpAddr], listeners: Vec<Arc<Listener>>) -> Model {
 }
 
 fn commands(model: &Model) -> Vec<String> {
-    samples(model, 8000, |_| true).into_iter().map(|sample| sample.command).collect()
+    samples(model, 8000, |_| true).map(|sample| sample.command).collect()
 }
 
 const EVERYWHERE: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
@@ -98,7 +98,7 @@ fn a_sample_asks_for_all_that_the_rule_asks_for() {
     let rules = vec![rule(0, vec![wanted], forward(vec![backend("a", 1)]))];
     let listener = listener("*.shop.test", ListenerProtocol::Https(None), &["www.shop.test"], rules);
     assert_eq!(
-        samples(&model(&EVERYWHERE, vec![listener]), 8000, |_| true),
+        samples(&model(&EVERYWHERE, vec![listener]), 8000, |_| true).collect::<Vec<_>>(),
         [Sample {
             command: r"curl -X POST -H 'x-kind: it'\''s' -k --resolve www.shop.test:8080:127.0.0.1 'https://www.shop.test:8080/a?q=1%262'".into(),
             leads_to: "Service/shop/a".into(),
@@ -132,7 +132,7 @@ fn it_says_where_a_request_leads() {
         rule(3, vec![any()], forward(vec![backend("empty", 1)])),
     ];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
-    let leads: Vec<String> = samples(&model, 0, |_| true).into_iter().map(|sample| sample.leads_to).collect();
+    let leads: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.leads_to).collect();
     assert_eq!(
         leads,
         [
@@ -156,7 +156,7 @@ fn a_rule_that_only_expressions_describe_has_no_sample() {
 fn an_address_that_is_not_bound_is_not_shown() {
     let rules = vec![rule(0, vec![any()], forward(vec![backend("a", 1)]))];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
-    let shown = samples(&model, 0, |address| address.ip.is_ipv6());
+    let shown = samples(&model, 0, |address| address.ip.is_ipv6()).collect::<Vec<_>>();
     assert_eq!(shown.len(), 1);
-    assert_eq!(samples(&model, 0, |_| false), []);
+    assert_eq!(samples(&model, 0, |_| false).next(), None);
 }

@@ -1,0 +1,47 @@
+//! Where nodes lie: in chunks, so that growing neither copies megabytes nor leaves them behind.
+
+use super::{Node, NodeId};
+
+/// Nodes of a chunk.
+const CHUNK: usize = 512;
+
+#[derive(Default)]
+pub(super) struct Nodes {
+    chunks: Vec<Box<[Option<Node>]>>,
+    free: Vec<NodeId>,
+}
+
+impl Nodes {
+    pub(super) fn get(&self, NodeId(id): NodeId) -> Option<&Node> {
+        self.chunks.get(id as usize / CHUNK)?.get(id as usize % CHUNK)?.as_ref()
+    }
+
+    pub(super) fn get_mut(&mut self, id: NodeId) -> Option<&mut Node> {
+        self.slot(id)?.as_mut()
+    }
+
+    pub(super) fn insert(&mut self, node: Node) -> NodeId {
+        let id = self.free.pop().unwrap_or_else(|| self.grow());
+        if let Some(slot) = self.slot(id) {
+            *slot = Some(node);
+        }
+        id
+    }
+
+    pub(super) fn remove_if(&mut self, id: NodeId, goes: impl FnOnce(&mut Node) -> bool) -> Option<Node> {
+        self.slot(id)?.take_if(goes).inspect(|_| self.free.push(id))
+    }
+
+    fn slot(&mut self, NodeId(id): NodeId) -> Option<&mut Option<Node>> {
+        self.chunks.get_mut(id as usize / CHUNK)?.get_mut(id as usize % CHUNK)
+    }
+
+    /// Adds a chunk; gives its first place, and the others are free.
+    fn grow(&mut self) -> NodeId {
+        let first = self.chunks.len() * CHUNK;
+        let id = |place: usize| NodeId(u32::try_from(first + place).unwrap_or(u32::MAX));
+        self.chunks.push((0..CHUNK).map(|_| None).collect());
+        self.free.extend((1..CHUNK).rev().map(id));
+        id(0)
+    }
+}
