@@ -32,6 +32,11 @@ impl Share {
         self.held
     }
 
+    /// How many more it could take.
+    pub(crate) fn available(&self) -> usize {
+        self.budget.left.get()
+    }
+
     /// Takes more; false if there is no more.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
         let Some(left) = self.budget.left.get().checked_sub(bytes) else { return false };

@@ -51,11 +51,11 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
             return Box::pin(switch(&connection, http1, endpoint, more, record)).await;
         }
         log(&connection, &record);
-        match ended {
-            _ if http1.persists() => {}
-            Ok(_) if http1.ended() && http1.has_heard_all() => return,
-            _ if http1.ended() => return linger::close(http1.into_stream(), &connection).await,
-            _ => return http1.cut(),
+        if !http1.ended() {
+            return http1.cut();
+        }
+        if !http1.persists() {
+            return linger::close(http1.into_stream(), &connection).await;
         }
     }
 }

@@ -23,7 +23,7 @@ use self::downstream::Http2;
 use self::guard::{Guard, Seen};
 use super::http1::LONG;
 use super::resets::Resets;
-use super::{Connection, PREFACE};
+use super::{Connection, PREFACE, linger};
 use crate::buffers::InBuf;
 use crate::exchange::{Client, Ended, Surroundings, run};
 use crate::http2::Pulse;
@@ -59,8 +59,11 @@ struct Running {
     leaving: bool,
     /// The client has been told why its connection ends.
     ending: bool,
-    /// What the timer was set for.
+    /// The connection has ended in good order.
+    parted: bool,
+    /// What the timer was set for, and since when.
     waits_as: Option<Waiting>,
+    since: Instant,
 }
 
 /// What the timer bounds.
@@ -84,6 +87,9 @@ pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> 
     async move {
         let Some(mut running) = opening.await else { return };
         poll_fn(|cx| stream.turn(cx, |cx| running.poll(cx))).await;
+        if running.parted {
+            Box::pin(linger::outwait(stream, &running.shared.worker, &running.timer)).await;
+        }
     }
 }
 
@@ -101,7 +107,18 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<R
     let resets = RefCell::new(Resets::new(worker.shared.options.limits.h2_resets));
     let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
-    Some(Box::new(Running { h2, seen, shared, timer, pulse, leaving: false, ending: false, waits_as: None }))
+    Some(Box::new(Running {
+        h2,
+        seen,
+        shared,
+        timer,
+        pulse,
+        leaving: false,
+        ending: false,
+        parted: false,
+        waits_as: None,
+        since: Instant::now(),
+    }))
 }
 
 fn builder(limits: &Limits) -> Builder {
@@ -139,7 +156,10 @@ impl Running {
                     }
                     return Poll::Ready(());
                 }
-                Poll::Ready(None) => return Poll::Ready(()),
+                Poll::Ready(None) => {
+                    self.parted = !self.ending;
+                    return Poll::Ready(());
+                }
                 Poll::Pending => break,
             }
             self.bound();
@@ -199,8 +219,9 @@ impl Running {
     /// A connection without streams is told to go, and closed when it does not; one that leaves a head open is ended.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let waiting = self.waiting();
+        let limits = &self.shared.worker.shared.options.limits;
         if self.waits_as.replace(waiting) != Some(waiting) {
-            let limits = &self.shared.worker.shared.options.limits;
+            self.since = Instant::now();
             let timeout = match waiting {
                 Waiting::Head(_) => limits.head_timeout,
                 Waiting::Idle => limits.idle_timeout,
@@ -214,6 +235,13 @@ impl Running {
         match waiting {
             Waiting::Head(_) if !self.ending => self.end(Reason::ClientTimeout),
             Waiting::Idle => self.leave(),
+            // It may still be reading answers that have ended here.
+            Waiting::Leaving
+                if self.seen.heard().elapsed() < limits.drain_idle_timeout
+                    && self.since.elapsed() < limits.body_timeout =>
+            {
+                self.timer.set(limits.drain_idle_timeout);
+            }
             // It was told why, and does not take even that.
             Waiting::Head(_) | Waiting::Leaving | Waiting::Streams => return Poll::Ready(()),
         }

@@ -123,7 +123,7 @@ async fn send_body<D: Downstream>(
     let flush = poll_fn(|cx| poll_body(cx, down, &mut rest));
     let flushed = crate::timer::within(around.timer, flush).await;
     around.timer.clear();
-    flushed.unwrap_or(Ok(()))
+    flushed.unwrap_or(Err(ProxyError::downstream(Stage::RelayAnswer, Reason::ClientTimeout)))
 }
 
 /// Sends what is left of a body, and the answer's end. Ready when everything is on its way.

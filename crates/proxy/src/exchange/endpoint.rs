@@ -36,6 +36,9 @@ pub(super) trait Endpoint {
         down: &mut D,
     ) -> Poll<Result<Passed, ProxyError>>;
 
+    /// Whether nothing but its end is left of the answer, for which the client needs no room.
+    fn is_at_end(&self, scratch: &Scratch) -> bool;
+
     /// Bytes of the answer so far; grows with each sign of life.
     fn received(&self) -> u64;
 

@@ -192,7 +192,8 @@ impl Outgoing {
 
     /// Whether the head waits unwritten, and the body is small enough to share a packet with it.
     pub(super) fn awaits_small_body(&self) -> bool {
-        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ as u64);
+        let is_small =
+            matches!(self.framing, Framing::Length(length) if length <= READ.min(self.kept.room()) as u64);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.untouched()
     }
 

@@ -265,7 +265,11 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Relays some of the answer's body; whom it waits for, if it cannot.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
-        let Poll::Ready(room) = self.down.poll_room(cx)? else { return Ok(Some(Waiting::Client)) };
+        let room = match self.down.poll_room(cx)? {
+            Poll::Ready(room) => room,
+            Poll::Pending if self.endpoint.is_at_end(self.scratch) => 0,
+            Poll::Pending => return Ok(Some(Waiting::Client)),
+        };
         match self.endpoint.poll_body(cx, self.scratch, room, self.down)? {
             Poll::Ready(Passed::Data(passed)) => self.record.sent += passed as u64,
             Poll::Ready(Passed::End) => self.state = State::Flush,

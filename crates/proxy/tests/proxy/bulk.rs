@@ -1,12 +1,13 @@
 //! Large bodies, and clients that take less than there is: every byte arrives, in order, the last ones too.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use socket2::{Domain, Socket, Type};
 
+use crate::support::http2::{Raw, frame, preface};
 use crate::support::tls::{Authority, secure};
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running};
+use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
 
 /// A text of which no part is like another.
 fn text(len: usize) -> String {
@@ -78,4 +79,61 @@ fn the_request_after_a_large_body_begins_where_that_ends() {
     let put = format!("PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: {LEN}\r\n\r\n{}", text(LEN));
     client.send(put + "GET /next HTTP/1.1\r\nhost: a\r\n\r\n");
     assert_eq!([client.answer().body, client.answer().body], ["true", "GET /next HTTP/1.1"]);
+}
+
+/// Not left open with the rest of its answer unsent, which is what a complete answer's connection would be.
+#[test]
+fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
+    let backend = source();
+    let rules = Rules::new().to("/", "web").timeouts(Some(500), None);
+    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let asking = |len: usize| {
+        let mut stream = narrow(running.address());
+        write!(stream, "GET /{len} HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
+        (len, stream)
+    };
+    let clients: Vec<_> = (1..=20).map(|step| asking(step * 10_000)).collect();
+    eventually(|| running.metrics().contains("request_duration_seconds_count 20\n").then_some(()));
+    for (len, mut stream) in clients {
+        let mut status = [0; 12];
+        let read = stream.read_exact(&mut status).and_then(|()| match &status {
+            b"HTTP/1.1 200" => stream.read_exact(&mut vec![0; len]),
+            _ => Ok(()), // a busy machine had not begun the answer in time
+        });
+        assert!(
+            matches!(read.map_err(|error| error.kind()), Ok(()) | Err(ErrorKind::ConnectionReset)),
+            "{len} bytes"
+        );
+    }
+}
+
+/// HEADERS of stream 1 that ask a [`source`] for 20,000 bytes.
+fn asking_for_20_000() -> Vec<u8> {
+    frame(1, 5, 1, b"\x82\x86\x04\x06/20000\x01\x01a")
+}
+
+/// An empty DATA frame needs no window (RFC 9113 §6.9.1).
+#[test]
+fn an_answer_that_fills_the_window_exactly_ends() {
+    let backend = source();
+    let running = Running::start(&Gateway::to(backend.address));
+    let mut client = Raw::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
+    client.send(&asking_for_20_000());
+    assert!(client.until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");
+}
+
+/// A WINDOW_UPDATE that meets a closed socket resets the connection, and what was still to be sent is lost.
+#[test]
+fn an_http2_connection_that_ends_lets_its_client_read_on() {
+    let backend = source();
+    let running = Running::start(&Gateway::to(backend.address));
+    let mut stream = narrow(running.address());
+    let goaway = frame(7, 0, 0, &[0; 8]);
+    stream.write_all(&[preface(), asking_for_20_000(), goaway].concat()).unwrap();
+    let (mut heard, mut part) = (Vec::new(), [0; 512]);
+    while let read @ 1.. = stream.read(&mut part).unwrap() {
+        heard.extend_from_slice(&part[..read]);
+        stream.write_all(&frame(8, 0, 0, &1_u32.to_be_bytes())).unwrap();
+    }
+    assert!(String::from_utf8_lossy(&heard).contains(&text(20_000)[19_992..]));
 }

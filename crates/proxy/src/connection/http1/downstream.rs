@@ -3,7 +3,6 @@
 use std::io;
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use portcullis_http1::{
     BodyDecoder, ChunkLimits, ConnectionField, Fields, Framing, HeadLimits, Method, Piece, RequestHead,
@@ -37,10 +36,11 @@ pub(super) struct Http1 {
     half_closed: bool,
     /// The connection ends with this exchange.
     closes: bool,
-    /// The client itself has said so.
-    last: bool,
     /// How the answer is framed, once it has begun.
     answer: Option<Framing>,
+    /// The answer's end waits to be written, or has been.
+    complete: bool,
+    /// The kernel has all of the answer.
     ended: bool,
     moved: u64,
 }
@@ -60,8 +60,8 @@ impl Http1 {
             method: Method::Get,
             half_closed: false,
             closes: false,
-            last: false,
             answer: None,
+            complete: false,
             ended: false,
             moved: 0,
         }
@@ -71,9 +71,8 @@ impl Http1 {
     pub(super) fn start(&mut self, head: &RequestHead) {
         self.decoder.start(head.framing());
         (self.version, self.method) = (head.version(), head.method());
-        self.last = !head.keep_alive();
-        self.closes = self.last;
-        (self.answer, self.ended) = (None, false);
+        self.closes = !head.keep_alive();
+        (self.answer, self.complete, self.ended) = (None, false, false);
     }
 
     /// The connection is to end with this exchange.
@@ -91,15 +90,6 @@ impl Http1 {
         self.ended
     }
 
-    /// Whether nothing more is to be expected of the client, so that closing resets nothing: it has called this request its
-    /// last (RFC 9112 §9.6), and sent that and no more. Over TLS its `close_notify` is still to come.
-    pub(super) fn has_heard_all(&self) -> bool {
-        self.last
-            && self.decoder.is_ended()
-            && self.input.is_empty()
-            && matches!(self.stream, Stream::Clear(_))
-    }
-
     pub(super) fn into_stream(self) -> Stream {
         self.stream
     }
@@ -111,9 +101,8 @@ impl Http1 {
     /// Ends the connection so that the client knows its answer to be cut off, even one that ends with the
     /// connection.
     pub(super) fn cut(self) {
-        if let Stream::Clear(stream) = &self.stream {
-            // If it fails the connection is closed all the same.
-            let _ = socket2::SockRef::from(stream).set_linger(Some(Duration::ZERO));
+        if matches!(self.stream, Stream::Clear(_)) {
+            self.stream.reset();
         }
     }
 
@@ -222,7 +211,7 @@ impl Downstream for Http1 {
         if self.out.pending() >= HIGH_WATER {
             std::task::ready!(self.poll_flush(cx))?;
         }
-        Poll::Ready(Ok(BULK))
+        Poll::Ready(Ok(if self.out.pending() < HIGH_WATER / 2 { BULK } else { READ }))
     }
 
     fn pass(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
@@ -250,7 +239,7 @@ impl Downstream for Http1 {
             let none = Fields::new();
             write_last_chunk(self.out.tail(), trailers.unwrap_or(&none));
         }
-        self.ended = true;
+        self.complete = true;
         Ok(())
     }
 
@@ -263,6 +252,7 @@ impl Downstream for Http1 {
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
         std::task::ready!(flushed).map_err(|_| gone(Stage::RelayAnswer))?;
         self.out.release();
+        self.ended = self.complete;
         Poll::Ready(Ok(()))
     }
 

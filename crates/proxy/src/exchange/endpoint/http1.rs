@@ -116,6 +116,10 @@ impl Endpoint for Http1 {
         Poll::Ready(Ok(passed))
     }
 
+    fn is_at_end(&self, scratch: &Scratch) -> bool {
+        scratch.decoder.is_ended()
+    }
+
     fn received(&self) -> u64 {
         self.received
     }

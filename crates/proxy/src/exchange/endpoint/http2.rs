@@ -203,6 +203,10 @@ impl Endpoint for Http2 {
         Poll::Ready(Ok(Passed::Data(passed)))
     }
 
+    fn is_at_end(&self, _: &Scratch) -> bool {
+        matches!(&self.answer, Answer::Body(body, held) if held.is_empty() && body.is_end_stream())
+    }
+
     fn received(&self) -> u64 {
         self.received
     }

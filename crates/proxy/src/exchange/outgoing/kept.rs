@@ -43,6 +43,11 @@ impl Kept {
         (self.on, self.allowed) = (true, bytes);
     }
 
+    /// How many more bytes could be kept.
+    pub(super) fn room(&self) -> usize {
+        self.allowed.saturating_sub(self.share.held()).min(self.share.available())
+    }
+
     /// Whether what comes is kept.
     pub(super) fn keeps(&self) -> bool {
         self.on && self.whole
