@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use crate::process::{self, Failure};
 use crate::tools::{self, VALGRIND};
@@ -16,7 +17,7 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     let folder = program.with_file_name("callgrind").join(format!("{scenario}-{size}"));
     let _ = fs::remove_dir_all(&folder); // there may be none
     fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
-    let mut valgrind = tools::command(&VALGRIND);
+    let mut valgrind = Command::new(tools::path(&VALGRIND));
     valgrind.current_dir(&folder).args(["--quiet", "--tool=callgrind", "--callgrind-out-file=profile"]);
     valgrind.args(["--instr-atstart=no", "--dump-before=instructions::counter::report"]);
     valgrind.arg("--toggle-collect=instructions::counter::toggled").arg(format!("--toggle-collect={RENEW}"));

@@ -55,7 +55,7 @@ impl Clusters {
             return;
         }
         self.at = at;
-        for held in self.by_backend.get_mut().values_mut().flatten() {
+        for held in self.by_backend.get_mut().values_mut().flatten().filter(|held| held.is_in(&self.model)) {
             self.settled.extend(held.settle(&self.at, self.targets.get_mut()));
         }
     }
@@ -104,11 +104,7 @@ impl Clusters {
             }
         }
         for (key, endpoints) in model.endpoints.changed_since(&old.endpoints).iter().map(Arc::as_ref) {
-            // One that has left the model stays as it was for its last requests: new endpoints may speak otherwise.
-            let stays = |held: &&mut Held| {
-                held.wanted.as_ref().is_some_and(|it| model.clusters.contains_key(&it.key))
-            };
-            for held in by_backend.get_mut(key).into_iter().flatten().filter(stays) {
+            for held in by_backend.get_mut(key).into_iter().flatten().filter(|held| held.is_in(model)) {
                 held.endpoints = Some(Arc::clone(endpoints));
                 self.settled.extend(held.settle(&self.at, targets));
             }
@@ -130,6 +126,11 @@ impl Clusters {
 }
 
 impl Held {
+    /// One that has left the model stays as it was for its last requests: new endpoints may speak otherwise.
+    fn is_in(&self, model: &Model) -> bool {
+        self.wanted.as_ref().is_some_and(|wanted| model.clusters.contains_key(&wanted.key))
+    }
+
     /// Gives the cluster its targets, and answers with it, if it is still in use.
     fn settle(&mut self, at: &Locality, targets: &mut Targets) -> Option<Arc<Cluster>> {
         let cluster = self.cluster.upgrade()?;

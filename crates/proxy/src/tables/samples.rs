@@ -14,10 +14,18 @@ fn sort(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certific
 /// take a sample away.
 pub(super) fn samples(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
-    followed(before, changes).filter(|samples| first(samples) == first(port)).unwrap_or_else(|| {
-        let mut seen = BTreeSet::new();
-        Port { listeners: port.listeners.iter().filter(|one| seen.insert(sort(one))).cloned().collect() }
-    })
+    followed(before, changes)
+        .filter(|samples| first(samples) == first(port) && !order_matters(samples))
+        .unwrap_or_else(|| {
+            let mut seen = BTreeSet::new();
+            Port { listeners: port.listeners.iter().filter(|one| seen.insert(sort(one))).cloned().collect() }
+        })
+}
+
+/// A collector is shown the certificate of the first listener that logs to it.
+fn order_matters(samples: &Port) -> bool {
+    let logging = samples.listeners.iter().filter(|sample| !sample.access_logs.is_empty());
+    logging.map(|sample| sort(sample).2).collect::<BTreeSet<_>>().len() > 1
 }
 
 fn followed(before: &Port, changes: &[ListenerChange]) -> Option<Port> {

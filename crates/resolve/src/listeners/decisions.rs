@@ -95,6 +95,9 @@ impl Query for Losses {
     fn compute(&self, view: &View<'_>) -> LossesByListener {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
         let group: &Group = &group;
+        if group.leader() != Some(&self.leader) {
+            return LossesByListener::default(); // a dam is asked even when its group has merged into another
+        }
         let relation = |one: usize, other: usize| group.relation(one, other);
         let own = view.get(&Claims { leader: self.leader.clone() });
         let own = own.get(&self.port).map(Vec::as_slice).unwrap_or_default();

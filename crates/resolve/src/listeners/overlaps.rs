@@ -132,8 +132,11 @@ impl Query for Overlaps {
     }
 
     fn compute(&self, view: &View<'_>) -> Both<Crowded> {
-        let gateways = view.get(&GroupOf { gateway: self.leader.clone() }).gateways();
-        let here = view.get(&Total(AllNames { gateways })).sum.get(&self.port).cloned().unwrap_or_default();
+        let group = view.get(&GroupOf { gateway: self.leader.clone() });
+        // A dam is asked even when its group has merged into another.
+        let leads = group.leader() == Some(&self.leader);
+        let names = leads.then(|| view.get(&Total(AllNames { gateways: group.gateways() })));
+        let here = names.and_then(|names| names.sum.get(&self.port).cloned()).unwrap_or_default();
         Both { hostnames: here.hostnames.crowded, certificates: here.certificates.crowded }
     }
 }

@@ -68,11 +68,13 @@ impl Query for BidsOf {
     }
 }
 
+/// Bids, each once for every entry of it.
+type ByEntry = SharedMap<(Arc<Rank>, Arc<str>), Arc<Bid>>;
+
 /// The bids for a port.
 #[derive(Clone, Default)]
 struct Bids {
-    /// Each once for every entry of it.
-    by_host: SharedMap<HostPattern, Vec<Arc<Bid>>>,
+    by_host: SharedMap<HostPattern, ByEntry>,
     /// The hostnames that have several.
     contested: BTreeSet<HostPattern>,
     /// How many entries have each.
@@ -84,24 +86,26 @@ impl Bids {
         let own = || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
         let protocols: BTreeSet<Protocol> =
             own().map(|claim| claim.protocol).chain(self.protocols.keys().copied()).collect();
-        let mut found: Vec<&Arc<Bid>> =
-            if protocols.iter().all(|one| protocols.iter().all(|other| can_share(*one, *other))) {
-                let hostnames = self.contested.iter().chain(own().map(|claim| &claim.hostname));
-                hostnames.filter_map(|hostname| self.by_host.get(hostname)).flatten().collect()
-            } else {
-                self.by_host.values().flatten().collect()
-            };
+        let mut found: Vec<&Arc<Bid>> = if protocols
+            .iter()
+            .all(|one| protocols.iter().all(|other| can_share(*one, *other)))
+        {
+            let hostnames = self.contested.iter().chain(own().map(|claim| &claim.hostname));
+            hostnames.filter_map(|hostname| self.by_host.get(hostname)).flat_map(SharedMap::values).collect()
+        } else {
+            self.by_host.values().flat_map(SharedMap::values).collect()
+        };
         found.sort_by_key(|bid| &bid.rank);
         found.dedup();
         found
     }
 
-    fn count(&mut self, bid: &Arc<Bid>, Candidate { claim, .. }: &Candidate, comes: bool) {
+    fn count(&mut self, bid: &Arc<Bid>, Candidate { claim, name, .. }: &Candidate, comes: bool) {
         *self.protocols.entry(claim.protocol).or_default() += if comes { 1 } else { -1 };
         self.protocols.retain(|_, count| *count > 0);
         self.by_host.update(claim.hostname.clone(), |bids| {
-            let stay = bids.into_iter().flatten().filter(|other| comes || *other != bid);
-            let bids: Vec<Arc<Bid>> = stay.chain(comes.then_some(bid)).cloned().collect();
+            let mut bids = bids.cloned().unwrap_or_default();
+            bids.update((Arc::clone(&bid.rank), Arc::clone(name)), |_| comes.then(|| Arc::clone(bid)));
             match bids.len() {
                 0 | 1 => self.contested.remove(&claim.hostname),
                 _ => self.contested.insert(claim.hostname.clone()),
