@@ -69,9 +69,9 @@ object! {
         /// Where requests go.
         pub backend_refs as "backendRefs": Vec<HttpBackendRef> [.max_items(MAX_BACKENDS)],
         /// How long things may take.
-        pub timeouts: Option<HttpRouteTimeouts>,
+        pub timeouts: Option<Box<HttpRouteTimeouts>>,
         /// What is tried again.
-        pub retry: Option<HttpRouteRetry>,
+        pub retry: Option<Box<HttpRouteRetry>>,
         /// Whether requests of one session go to one endpoint.
         pub session_persistence as "sessionPersistence": Option<Box<SessionPersistence>>,
     }

@@ -45,7 +45,7 @@ impl Reader {
             reader.look(&root, Cause::Changed, &|_| false, &mut *watch);
         }
         if let Some(path) = standard_input.first() {
-            reader.take(path, bounded(io::stdin().lock()).map(|bytes| (bytes, None)));
+            reader.take(path, bounded(io::stdin().lock(), 0).map(|bytes| (bytes, None)));
         }
         reader
     }
@@ -109,12 +109,12 @@ impl Reader {
 fn read(path: &Path) -> io::Result<(Vec<u8>, Option<Identity>)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
-    Ok((bounded(file)?, Some((metadata.dev(), metadata.ino()))))
+    Ok((bounded(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))
 }
 
 /// All bytes, or one more than there may be.
-fn bounded(source: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
+fn bounded(source: impl Read, expected: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(usize::try_from(expected.min(MAX_FILE_BYTES)).unwrap_or(0));
     source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }

@@ -27,6 +27,8 @@ pub(crate) struct AttachPoints {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Parent {
+    /// For all its routes to share.
+    key: ObjectKey,
     /// Whose entry the route's status gets.
     pub(crate) controller: ControllerName,
     points: Vec<AttachPoint>,
@@ -55,7 +57,7 @@ impl Query for AttachPoints {
             kinds: listener.kinds.clone(),
             namespaces: listener.namespaces.clone(),
         });
-        Some(Parent { controller, points: points.collect() })
+        Some(Parent { key: self.parent.clone(), controller, points: points.collect() })
     }
 }
 
@@ -84,11 +86,11 @@ impl Query for Attachments {
         let mut attachments = Vec::with_capacity(route.parent_refs.len());
         for (index, reference) in route.parent_refs.iter().enumerate() {
             let Some(parent) = parent_key(reference, &self.route) else { continue };
-            if let Some(found) = view.get(&AttachPoints { parent: parent.clone() }).as_ref() {
+            if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
                 let listeners = narrow(view, &found.points, reference, &self.route, &hostnames);
                 attachments.push(Attachment {
                     index,
-                    parent,
+                    parent: found.key.clone(),
                     controller: found.controller.clone(),
                     listeners,
                 });

@@ -52,7 +52,8 @@ pub struct Resolver {
     memo: Memo,
     /// The queries that everything is asked for.
     roots: HashMap<NodeId, Root, FixedState>,
-    by_object: HashMap<ObjectKey, (Form, Vec<NodeId>), FixedState>,
+    /// With the queries for its outcome and for its clusters.
+    by_object: HashMap<ObjectKey, (Form, NodeId, Option<NodeId>), FixedState>,
     by_endpoints: HashMap<EndpointsKey, NodeId, FixedState>,
     outcomes: HashMap<ObjectKey, Arc<Outcome>, FixedState>,
     backends: Backends,
@@ -166,7 +167,7 @@ impl Resolver {
             _ => None,
         });
         for key in changes.objects.iter().chain(refusals).filter(|key| SPOKEN_OF.contains(&key.kind)) {
-            let (before, now) = (self.by_object.get(key).map(|(form, _)| *form), Form::of(store, key));
+            let (before, now) = (self.by_object.get(key).map(|(form, ..)| *form), Form::of(store, key));
             if before != now {
                 if before.is_some() {
                     self.abandon(key, &mut changed);
@@ -207,13 +208,14 @@ impl Resolver {
             self.roots.insert(clusters, Root::Clusters(object()));
             nodes.push(clusters);
         }
-        self.by_object.insert(object(), (form, nodes.clone()));
+        self.by_object.insert(object(), (form, outcome, clusters));
         nodes
     }
 
     /// Stops asking about an object that is gone.
     fn abandon(&mut self, key: &ObjectKey, changed: &mut Changed) {
-        for node in self.by_object.remove(key).map(|(_, nodes)| nodes).unwrap_or_default() {
+        let nodes = self.by_object.remove(key).map(|(_, outcome, clusters)| [Some(outcome), clusters]);
+        for node in nodes.into_iter().flatten().flatten() {
             self.memo.unpin(node);
             self.roots.remove(&node);
         }

@@ -39,6 +39,16 @@ pub(crate) enum Input {
     Report(ReportKey),
 }
 
+impl Input {
+    /// A refusal by an engine counts as a change of its object: every route asks for one, and hardly any has one.
+    pub(crate) fn of_report(report: ReportKey) -> Input {
+        match report {
+            ReportKey::EngineRefused(object) => Input::Object(object),
+            other => Input::Report(other),
+        }
+    }
+}
+
 /// The only way for a query to read anything.
 pub(crate) struct View<'a> {
     store: &'a Store,
@@ -188,7 +198,7 @@ impl<'a> View<'a> {
 
     /// What engines said when they refused what was made of an object.
     pub(crate) fn engine_refused(&self, object: &ObjectKey) -> &'a [Arc<str>] {
-        self.memo.note_input(Input::Report(ReportKey::EngineRefused(object.clone())));
+        self.memo.note_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
         self.store.engine_refused(object)
     }
 

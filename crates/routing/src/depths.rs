@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 
 /// The number of keys of each depth: elements of a path, labels of a host.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Depths(SmallVec<[u32; 8]>);
+pub(crate) struct Depths(SmallVec<[u32; 4]>);
 
 impl Depths {
     pub(crate) fn add(&mut self, depth: usize) {

@@ -19,7 +19,8 @@ use crate::{HeaderSource, Request, canonical_path};
 pub(crate) struct PathTable<T> {
     hostname: HostPattern,
     order: RouteOrder,
-    exact: KeyedMap<Leaf<T>>,
+    /// Apart, for most hosts have none, and each cache line of one among thousands is a miss.
+    exact: Option<Box<KeyedMap<Leaf<T>>>>,
     patterns: Patterns<T>,
     prefixes: KeyedMap<Leaf<T>>,
     /// Of the prefixes, in path elements.
@@ -85,7 +86,7 @@ impl<T> PathTable<T> {
         &'t self,
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
-        let exact = self.exact.get(request.path).and_then(|leaf| leaf.find(request));
+        let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
         let found = [exact, self.patterns.find(request), self.find_prefix(request)];
         found.into_iter().flatten().min_by(|one, two| one.rank().cmp(&two.rank()))
     }
@@ -98,7 +99,7 @@ impl<T> Table for PathTable<T> {
         PathTable {
             hostname,
             order,
-            exact: KeyedMap::default(),
+            exact: None,
             patterns: Patterns::default(),
             prefixes: KeyedMap::default(),
             depths: Depths::default(),
@@ -110,7 +111,7 @@ impl<T> Table for PathTable<T> {
     }
 
     fn is_empty(&self) -> bool {
-        self.exact.is_empty() && self.patterns.is_empty() && self.prefixes.is_empty()
+        self.exact.is_none() && self.patterns.is_empty() && self.prefixes.is_empty()
     }
 
     /// The first match that takes a request. Where the longest prefix's other predicates fail, shorter ones
@@ -119,7 +120,7 @@ impl<T> Table for PathTable<T> {
         if self.order == RouteOrder::AsWritten {
             return self.find_as_written(request);
         }
-        let exact = self.exact.get(request.path).and_then(|leaf| leaf.find(request));
+        let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
         exact.or_else(|| self.patterns.find(request)).or_else(|| self.find_prefix(request))
     }
 
@@ -134,7 +135,7 @@ impl<T> Table for PathTable<T> {
             match &key {
                 PathKey::Pattern(pattern) => self.patterns.insert(pattern, candidate),
                 PathKey::Call(_) => {} // no match of an HTTPRoute
-                PathKey::Exact(path) => insert_leaf(&mut self.exact, path, candidate),
+                PathKey::Exact(path) => insert_leaf(self.exact.get_or_insert_default(), path, candidate),
                 PathKey::Prefix(path) => {
                     if self.prefixes.get(path).is_none() {
                         self.depths.add(depth(path));
@@ -153,7 +154,7 @@ impl<T> Table for PathTable<T> {
                 PathKey::Pattern(_) => patterns = true,
                 PathKey::Call(_) => {}
                 PathKey::Exact(path) => {
-                    remove_from_leaf(&mut self.exact, &path, route);
+                    self.exact.take_if(|exact| remove_from_leaf(exact, &path, route) && exact.is_empty());
                 }
                 PathKey::Prefix(path) => {
                     if remove_from_leaf(&mut self.prefixes, &path, route) {
@@ -171,7 +172,7 @@ impl<T> Table for PathTable<T> {
     where
         T: 't,
     {
-        let leaves = self.exact.iter().chain(self.prefixes.iter());
+        let leaves = self.exact.iter().flat_map(|exact| exact.iter()).chain(self.prefixes.iter());
         leaves.flat_map(|leaf| &leaf.candidates).chain(self.patterns.iter())
     }
 }

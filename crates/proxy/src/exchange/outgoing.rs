@@ -199,7 +199,7 @@ impl Outgoing {
 
     /// Whether the body has shown itself to be large, and nobody holds on to its parts.
     pub(crate) fn takes_bulk(&self) -> bool {
-        self.body >= READ as u64 && !self.is_shared()
+        self.body >= READ as u64 / 2 && !self.is_shared()
     }
 
     fn is_shared(&self) -> bool {

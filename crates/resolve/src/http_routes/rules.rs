@@ -96,8 +96,8 @@ impl RuleOf {
                 matches,
                 filters: filters.filters,
                 action,
-                timeouts: timeouts(rule.timeouts.as_ref()),
-                retry: rule.retry.as_ref().map(retry),
+                timeouts: timeouts(rule.timeouts.as_deref()),
+                retry: rule.retry.as_deref().map(retry),
             }));
         }
         meaning
