@@ -147,7 +147,10 @@ fn nobody_is_trusted_for_what_they_are_not() {
     let unknown = Home::of(&self::authority(), FLEET);
     unknown.trust(&authority);
     let proxy = unknown.start(controller.address);
-    eventually("nobody vouches for it", || unknown.log().contains("fatal alert").then_some(()));
+    let first_try =
+        |log: String| Some(log.split_once("no controller is reached: ")?.1.split_once(';')?.0.to_owned());
+    let why = eventually("nobody vouches for it", || first_try(unknown.log()));
+    assert!(why.starts_with("the TLS handshake fails: received fatal alert"), "{why}");
     assert_eq!(readiness(&proxy), Some(503));
     drop(proxy);
 

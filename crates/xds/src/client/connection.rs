@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
+use tokio::io::AsyncBufReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 
@@ -42,7 +44,7 @@ impl Client {
         let connected = timeout(limits::HANDSHAKE, TcpStream::connect((self.host.as_str(), self.port))).await;
         let stream = connected.map_err(|_| ConnectError::Silent)?.map_err(ConnectError::Connect)?;
         let _ = stream.set_nodelay(true);
-        let shaken = timeout(limits::HANDSHAKE, tls.connect(name, stream)).await;
+        let shaken = timeout(limits::HANDSHAKE, shake_hands(tls, name, stream)).await;
         let stream = shaken.map_err(|_| ConnectError::Silent)?.map_err(ConnectError::Handshake)?;
         let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let given = service_fn(move |_| {
@@ -55,4 +57,16 @@ impl Client {
         let endpoint = endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(patience);
         Ok(endpoint.connect_with_connector(given).await?)
     }
+}
+
+/// With TLS 1.3 a client is done before its certificate is judged. The verdict is what comes next: an alert, or the SETTINGS
+/// of HTTP/2. Who writes before that may learn no more than that the connection is closed.
+async fn shake_hands(
+    tls: TlsConnector,
+    name: ServerName<'static>,
+    stream: TcpStream,
+) -> io::Result<TlsStream<TcpStream>> {
+    let mut stream = tls.connect(name, stream).await?;
+    stream.fill_buf().await?;
+    Ok(stream)
 }
