@@ -42,31 +42,14 @@ impl From<io::Error> for BindFailure {
     }
 }
 
-/// Binds as many sockets to an address as there are workers.
-///
-/// Processes that both set SO_REUSEPORT share a port without a word, so unless a socket of ours overlaps the address
-/// (`overlapped`: a wildcard and a specific address of one port) it is first bound without that option, which fails
-/// exactly when somebody else has it.
+/// Listens at an address with as many sockets as there are workers. `overlapped`: a socket of ours overlaps the address, as a
+/// wildcard and a specific address of one port do.
 pub(crate) fn bind_set(
     address: SocketAddr,
     workers: usize,
     overlapped: bool,
 ) -> Result<Vec<TcpListener>, BindFailure> {
-    let mut address = address;
-    if !overlapped {
-        let probe = open(address)?;
-        probe.bind(&address.into())?;
-    }
-    let mut sockets = Vec::with_capacity(workers);
-    for _ in 0..workers {
-        let socket = open(address)?;
-        socket.set_reuse_port(true)?;
-        socket.bind(&address.into())?;
-        if let Some(bound) = socket.local_addr()?.as_socket() {
-            address = bound; // port 0: the others share what the first was given
-        }
-        sockets.push(socket);
-    }
+    let sockets = bind_all(address, workers, overlapped, open)?;
     // None listens before all are bound, so that a failure half-way has taken no connection.
     for socket in &sockets {
         socket.listen(BACKLOG)?;
@@ -80,21 +63,28 @@ pub(crate) fn bind_datagrams(
     workers: usize,
     overlapped: bool,
 ) -> Result<Vec<UdpSocket>, BindFailure> {
-    let mut address = address;
-    if !overlapped {
-        open_datagrams(address)?.bind(&address.into())?;
-    }
-    let mut sockets = Vec::with_capacity(workers);
-    for _ in 0..workers {
-        let socket = open_datagrams(address)?;
-        socket.set_reuse_port(true)?;
+    let sockets = bind_all(address, workers, overlapped, open_datagrams)?;
+    Ok(sockets.into_iter().map(UdpSocket::from).collect())
+}
+
+/// Processes that both set SO_REUSEPORT share a port without a word, and for port 0 the kernel may even choose such a one. So
+/// the first socket gets that option only once it is bound, which fails exactly when somebody else has the port.
+fn bind_all(
+    mut address: SocketAddr,
+    workers: usize,
+    overlapped: bool,
+    open: fn(SocketAddr) -> io::Result<Socket>,
+) -> io::Result<Vec<Socket>> {
+    let mut ours = overlapped && address.port() != 0;
+    let bind = |_| {
+        let socket = open(address)?;
+        socket.set_reuse_port(ours)?;
         socket.bind(&address.into())?;
-        if let Some(bound) = socket.local_addr()?.as_socket() {
-            address = bound;
-        }
-        sockets.push(socket.into());
-    }
-    Ok(sockets)
+        socket.set_reuse_port(true)?;
+        (address, ours) = (socket.local_addr()?.as_socket().unwrap_or(address), true);
+        Ok(socket)
+    };
+    (0..workers).map(bind).collect()
 }
 
 /// Without SO_REUSEADDR, which for UDP would share the port with anybody who sets it too.
@@ -143,6 +133,26 @@ mod tests {
         foreign.listen(1).unwrap();
         let address = foreign.local_addr().unwrap().as_socket().unwrap();
         assert_eq!(bind_set(address, 1, false).unwrap_err(), BindFailure::InUse);
+    }
+
+    /// Of so many ports drawn by lot, some pairs would be the same.
+    #[test]
+    fn a_port_that_the_kernel_chooses_is_nobody_elses() {
+        let sets: Vec<_> = (0..600).map(|_| bind_datagrams(loopback(), 1, false).unwrap()).collect();
+        let ports = sets.iter().flatten().map(|socket| socket.local_addr().unwrap());
+        assert_eq!(ports.collect::<std::collections::HashSet<_>>().len(), 600);
+    }
+
+    #[test]
+    fn every_socket_of_a_set_has_clients() {
+        let (streams, datagrams) =
+            (bind_set(loopback(), 3, false).unwrap(), bind_datagrams(loopback(), 3, false).unwrap());
+        for _ in 0..100 {
+            UdpSocket::bind(loopback()).unwrap().send_to(b"x", datagrams[0].local_addr().unwrap()).unwrap();
+            std::net::TcpStream::connect(streams[0].local_addr().unwrap()).unwrap();
+        }
+        assert!(streams.iter().all(|socket| socket.accept().is_ok()));
+        assert!(datagrams.iter().all(|socket| socket.recv(&mut [0]).is_ok()));
     }
 
     #[test]
