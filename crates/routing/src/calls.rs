@@ -9,6 +9,7 @@ use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
 use crate::paths::PathKey;
 use crate::precedence::Shape;
+use crate::ranked::{self, Ranked};
 use crate::table::Table;
 use crate::{HeaderSource, Request};
 
@@ -95,10 +96,8 @@ impl<T> Table for CallTable<T> {
     }
 
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
-        let exact = self.find_exact(request);
-        let before = |other: &&Candidate<T>| exact.is_none_or(|exact| other.rank() < exact.rank());
-        let mut others = self.others.iter().take_while(before);
-        others.find(|other| other.names_call(request.path) && other.takes(request)).or(exact)
+        let fits = |other: &Candidate<T>| other.names_call(request.path) && other.takes(request);
+        ranked::first(self.find_exact(request), &self.others, fits)
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -113,10 +112,7 @@ impl<T> Table for CallTable<T> {
                 Place::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
                 Place::Service(service) => insert_leaf(&mut self.services, service, candidate),
                 Place::Method(method) => insert_leaf(&mut self.methods, method, candidate),
-                Place::Other => {
-                    let at = self.others.partition_point(|other| other.rank() < candidate.rank());
-                    self.others.insert(at, candidate);
-                }
+                Place::Other => ranked::insert(&mut self.others, candidate),
             }
         }
     }
@@ -125,13 +121,13 @@ impl<T> Table for CallTable<T> {
         for matched in route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches) {
             let PathMatch::Call(call) = &matched.path else { continue };
             match Place::of(call) {
-                Place::Call(path) => drop(remove_from_leaf(&mut self.calls, &path, route)),
-                Place::Service(service) => drop(remove_from_leaf(&mut self.services, service, route)),
-                Place::Method(method) => drop(remove_from_leaf(&mut self.methods, method, route)),
-                Place::Other => {}
-            }
+                Place::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
+                Place::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
+                Place::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),
+                Place::Other => continue,
+            };
         }
-        self.others.retain(|candidate| !Arc::ptr_eq(&candidate.entry.route, route));
+        self.others.retain(|candidate| !candidate.is_of(route));
     }
 
     fn candidates<'t>(&'t self) -> impl Iterator<Item = &'t Candidate<T>>
@@ -139,6 +135,6 @@ impl<T> Table for CallTable<T> {
         T: 't,
     {
         let leaves = self.calls.iter().chain(self.services.iter()).chain(self.methods.iter());
-        leaves.flat_map(|leaf| &leaf.candidates).chain(&self.others)
+        leaves.flat_map(Leaf::iter).chain(&self.others)
     }
 }

@@ -6,6 +6,7 @@ use portcullis_model::{Match, PathMatch, Route, RouteOrder, Rule};
 
 use crate::precedence::{Rank, Shape};
 use crate::predicates::unmet;
+use crate::ranked::Ranked;
 use crate::{HeaderSource, Mismatch, Request};
 
 /// A rule as one listener has it, with what the engine compiled it to.
@@ -58,16 +59,6 @@ impl<T> Candidate<T> {
         self.entry.rule.matches.get(self.match_index as usize)
     }
 
-    pub(crate) fn rank(&self) -> Rank<'_> {
-        Rank {
-            shape: (self.entry.order == RouteOrder::BySpecificity).then_some(self.shape),
-            age: self.entry.route.age,
-            name: self.entry.route.origin.qualified_name(),
-            rule: self.entry.rule.id.index,
-            matched: self.match_index as usize,
-        }
-    }
-
     /// Whether everything but the path fits; most matches ask for nothing else, and are not even looked at.
     pub(crate) fn takes<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
         self.shape.is_bare() || self.unmet(request).is_none()
@@ -83,5 +74,21 @@ impl<T> Candidate<T> {
 
     pub(crate) fn unmet<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<Mismatch<'_>> {
         self.matched().map_or(Some(Mismatch::Path), |matched| unmet(matched, request))
+    }
+}
+
+impl<T> Ranked for Candidate<T> {
+    fn rank(&self) -> Rank<'_> {
+        Rank {
+            shape: (self.entry.order == RouteOrder::BySpecificity).then_some(self.shape),
+            age: self.entry.route.age,
+            name: self.entry.route.origin.qualified_name(),
+            rule: self.entry.rule.id.index,
+            matched: self.match_index as usize,
+        }
+    }
+
+    fn is_of(&self, route: &Arc<Route>) -> bool {
+        Arc::ptr_eq(&self.entry.route, route)
     }
 }

@@ -45,16 +45,16 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
         }
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&V> {
-        let key = key.as_bytes();
+    pub(crate) fn get(&self, key: &(impl AsRef<[u8]> + ?Sized)) -> Option<&V> {
+        let key = key.as_ref();
         match self {
             KeyedMap::Few(values) => values.iter().find(|value| value.key() == key),
             KeyedMap::Many(shards) => shards.get(key),
         }
     }
 
-    pub(crate) fn get_mut(&mut self, key: &str) -> Option<&mut V> {
-        let key = key.as_bytes();
+    pub(crate) fn get_mut(&mut self, key: &(impl AsRef<[u8]> + ?Sized)) -> Option<&mut V> {
+        let key = key.as_ref();
         match self {
             KeyedMap::Few(values) => values.iter_mut().find(|value| value.key() == key),
             KeyedMap::Many(shards) => shards.get_mut(key),
@@ -62,14 +62,20 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
     }
 
     /// The value of a key, made if there is none yet, to be changed.
-    pub(crate) fn get_or_insert_with(&mut self, key: &str, make: impl FnOnce() -> V) -> Option<&mut V> {
+    pub(crate) fn get_or_insert_with(
+        &mut self,
+        key: &(impl AsRef<[u8]> + ?Sized),
+        make: impl FnOnce() -> V,
+    ) -> Option<&mut V> {
+        let key = key.as_ref();
         if self.get(key).is_none() {
             self.insert(make());
         }
         self.get_mut(key)
     }
 
-    fn insert(&mut self, value: V) {
+    /// Inserts a value whose key is not there.
+    pub(crate) fn insert(&mut self, value: V) {
         match self {
             KeyedMap::Few(values) if values.len() < FEW => values.push(value),
             KeyedMap::Few(values) => {
@@ -80,8 +86,8 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
         }
     }
 
-    pub(crate) fn remove(&mut self, key: &str) {
-        let key = key.as_bytes();
+    pub(crate) fn remove(&mut self, key: &(impl AsRef<[u8]> + ?Sized)) {
+        let key = key.as_ref();
         match self {
             KeyedMap::Few(values) => values.retain(|value| value.key() != key),
             KeyedMap::Many(shards) => {

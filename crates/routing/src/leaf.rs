@@ -2,18 +2,25 @@
 
 use std::sync::Arc;
 
-use portcullis_model::Route;
-use smallvec::SmallVec;
+use portcullis_model::{Match, Route};
 
+use crate::by_header::ByHeader;
 use crate::candidate::Candidate;
 use crate::key::Key;
 use crate::keyed::{Keyed, KeyedMap};
+use crate::ranked::Ranked;
 use crate::{HeaderSource, Request};
 
-/// The matches that ask for one path, or one name, in the order of precedence.
+/// The matches that ask for one path, or one name.
 pub(crate) struct Leaf<T> {
     path: Key,
-    pub(crate) candidates: SmallVec<[Candidate<T>; 1]>,
+    candidates: Candidates<T>,
+}
+
+enum Candidates<T> {
+    /// As nearly always. It lies beside its key.
+    One(Candidate<T>),
+    Several(Arc<ByHeader<T>>),
 }
 
 impl<T> Keyed for Leaf<T> {
@@ -26,34 +33,61 @@ impl<T> Keyed for Leaf<T> {
 
 impl<T> Clone for Leaf<T> {
     fn clone(&self) -> Self {
-        // Nearly all have one, for which the general way costs several times as much.
-        let candidates = match self.candidates.as_slice() {
-            [only] => SmallVec::from_buf([only.clone()]),
-            _ => self.candidates.clone(),
+        let candidates = match &self.candidates {
+            Candidates::One(only) => Candidates::One(only.clone()),
+            Candidates::Several(several) => Candidates::Several(Arc::clone(several)),
         };
         Leaf { path: self.path.clone(), candidates }
     }
 }
 
 impl<T> Leaf<T> {
+    /// The first match that takes a request.
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
-        self.candidates.iter().find(|candidate| candidate.takes(request))
+        match &self.candidates {
+            Candidates::One(only) => only.takes(request).then_some(only),
+            Candidates::Several(several) => several.find(request),
+        }
+    }
+
+    /// All matches, in no particular order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
+        let (only, several) = match &self.candidates {
+            Candidates::One(only) => (Some(only), None),
+            Candidates::Several(several) => (None, Some(several.iter())),
+        };
+        several.into_iter().flatten().chain(only)
     }
 }
 
 /// Adds a match to those of a key.
 pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate: Candidate<T>) {
-    let made = || Leaf { path: path.as_bytes().into(), candidates: SmallVec::new() };
-    let Some(leaf) = map.get_or_insert_with(path, made) else { return };
-    let at = leaf.candidates.partition_point(|other| other.rank() < candidate.rank());
-    leaf.candidates.insert(at, candidate);
+    let Some(Leaf { candidates, .. }) = map.get_mut(path) else {
+        return map.insert(Leaf { path: path.as_bytes().into(), candidates: Candidates::One(candidate) });
+    };
+    match candidates {
+        Candidates::One(only) => {
+            *candidates = Candidates::Several(ByHeader::of(only.clone(), candidate).into());
+        }
+        Candidates::Several(several) => Arc::make_mut(several).insert(candidate),
+    }
 }
 
-/// Removes a route's matches from those of a key. Answers whether none is left.
-pub(crate) fn remove_from_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, route: &Arc<Route>) -> bool {
+/// Removes a match of a route from those of a key. Answers whether that was the last.
+pub(crate) fn remove_from_leaf<T>(
+    map: &mut KeyedMap<Leaf<T>>,
+    path: &str,
+    matched: &Match,
+    route: &Arc<Route>,
+) -> bool {
     let Some(leaf) = map.get_mut(path) else { return false };
-    leaf.candidates.retain(|candidate| !Arc::ptr_eq(&candidate.entry.route, route));
-    let empty = leaf.candidates.is_empty();
+    let empty = match &mut leaf.candidates {
+        Candidates::One(only) => only.is_of(route),
+        Candidates::Several(several) => {
+            Arc::make_mut(several).remove(matched, route);
+            several.is_empty()
+        }
+    };
     if empty {
         map.remove(path);
     }

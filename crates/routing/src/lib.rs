@@ -2,7 +2,7 @@
 //!
 //! Pure: no I/O, no clock, no async. A table is immutable and shared; [`PortTable::update`] makes its successor
 //! at a cost that grows with what changed, and equal to [`PortTable::build`] (checked by
-//! `tests/it/incremental.rs`). A lookup allocates nothing, clones nothing, and answers what an obviously right
+//! `tests/it/incremental.rs`). The lookup of a usual request allocates nothing, clones nothing, and answers what an obviously right
 //! oracle answers (checked by `tests/it/lookup_agrees.rs`).
 //!
 //! Read in this order: [`Authority`] and [`canonical_path`] (what a request asks for), [`PortTable`] (which
@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod authority;
+mod by_header;
 mod by_listener;
 mod calls;
 mod candidate;
@@ -30,6 +31,7 @@ mod predicates;
 mod prefilter;
 mod preflight;
 mod query;
+mod ranked;
 mod request;
 mod shadow;
 mod sharded;

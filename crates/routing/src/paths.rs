@@ -12,6 +12,7 @@ use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
 use crate::patterns::Patterns;
 use crate::precedence::Shape;
+use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request, canonical_path};
 
@@ -19,9 +20,9 @@ use crate::{HeaderSource, Request, canonical_path};
 pub(crate) struct PathTable<T> {
     hostname: HostPattern,
     order: RouteOrder,
-    /// Apart, for most hosts have none, and each cache line of one among thousands is a miss.
+    /// These two apart, for most hosts have none, and each cache line of one among thousands is a miss.
     exact: Option<Box<KeyedMap<Leaf<T>>>>,
-    patterns: Patterns<T>,
+    patterns: Option<Arc<Patterns<T>>>,
     prefixes: KeyedMap<Leaf<T>>,
     /// Of the prefixes, in path elements.
     depths: Depths,
@@ -87,7 +88,8 @@ impl<T> PathTable<T> {
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
         let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
-        let found = [exact, self.patterns.find(request), self.find_prefix(request)];
+        let found =
+            [exact, self.patterns.as_ref().and_then(|all| all.find(request)), self.find_prefix(request)];
         found.into_iter().flatten().min_by(|one, two| one.rank().cmp(&two.rank()))
     }
 }
@@ -100,7 +102,7 @@ impl<T> Table for PathTable<T> {
             hostname,
             order,
             exact: None,
-            patterns: Patterns::default(),
+            patterns: None,
             prefixes: KeyedMap::default(),
             depths: Depths::default(),
         }
@@ -111,7 +113,7 @@ impl<T> Table for PathTable<T> {
     }
 
     fn is_empty(&self) -> bool {
-        self.exact.is_none() && self.patterns.is_empty() && self.prefixes.is_empty()
+        self.exact.is_none() && self.patterns.is_none() && self.prefixes.is_empty()
     }
 
     /// The first match that takes a request. Where the longest prefix's other predicates fail, shorter ones
@@ -121,7 +123,7 @@ impl<T> Table for PathTable<T> {
             return self.find_as_written(request);
         }
         let exact = self.exact.as_ref().and_then(|exact| exact.get(request.path)?.find(request));
-        exact.or_else(|| self.patterns.find(request)).or_else(|| self.find_prefix(request))
+        exact.or_else(|| self.patterns.as_ref()?.find(request)).or_else(|| self.find_prefix(request))
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -133,11 +135,13 @@ impl<T> Table for PathTable<T> {
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
             match &key {
-                PathKey::Pattern(pattern) => self.patterns.insert(pattern, candidate),
+                PathKey::Pattern(pattern) => {
+                    Arc::make_mut(self.patterns.get_or_insert_default()).insert(pattern, candidate);
+                }
                 PathKey::Call(_) => {} // no match of an HTTPRoute
                 PathKey::Exact(path) => insert_leaf(self.exact.get_or_insert_default(), path, candidate),
                 PathKey::Prefix(path) => {
-                    if self.prefixes.get(path).is_none() {
+                    if self.prefixes.get(&**path).is_none() {
                         self.depths.add(depth(path));
                     }
                     insert_leaf(&mut self.prefixes, path, candidate);
@@ -148,23 +152,22 @@ impl<T> Table for PathTable<T> {
 
     fn remove(&mut self, route: &Arc<Route>) {
         let matches = route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches);
-        let mut patterns = false;
         for matched in matches {
             match PathKey::of(&matched.path) {
-                PathKey::Pattern(_) => patterns = true,
+                PathKey::Pattern(pattern) => {
+                    self.patterns.take_if(|all| Arc::make_mut(all).remove(pattern, route));
+                }
                 PathKey::Call(_) => {}
                 PathKey::Exact(path) => {
-                    self.exact.take_if(|exact| remove_from_leaf(exact, &path, route) && exact.is_empty());
+                    self.exact
+                        .take_if(|exact| remove_from_leaf(exact, &path, matched, route) && exact.is_empty());
                 }
                 PathKey::Prefix(path) => {
-                    if remove_from_leaf(&mut self.prefixes, &path, route) {
+                    if remove_from_leaf(&mut self.prefixes, &path, matched, route) {
                         self.depths.remove(depth(&path));
                     }
                 }
             }
-        }
-        if patterns {
-            self.patterns.remove(route);
         }
     }
 
@@ -173,7 +176,7 @@ impl<T> Table for PathTable<T> {
         T: 't,
     {
         let leaves = self.exact.iter().flat_map(|exact| exact.iter()).chain(self.prefixes.iter());
-        leaves.flat_map(|leaf| &leaf.candidates).chain(self.patterns.iter())
+        leaves.flat_map(Leaf::iter).chain(self.patterns.iter().flat_map(|all| all.iter()))
     }
 }
 

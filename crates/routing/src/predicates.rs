@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use portcullis_model::{HeaderMatch, Match, QueryMatch};
+use portcullis_model::{HeaderMatch, HeaderName, Match, QueryMatch};
 
 use crate::{HeaderSource, Request};
 
@@ -34,16 +34,23 @@ pub(crate) fn unmet<'t, H: HeaderSource + ?Sized>(
     headers().map(Mismatch::Header).or_else(|| query().map(Mismatch::Query))
 }
 
-/// Whether a header is there and its value fits; several fields of a name are one value, joined by commas
-/// (RFC 9110 §5.3).
 fn header_fits<H: HeaderSource + ?Sized>(wanted: &HeaderMatch, headers: &H) -> bool {
-    let mut values = headers.values(wanted.name.as_str());
-    let Some(first) = values.next() else { return false };
-    let Some(second) = values.next() else { return wanted.value.takes(first) };
+    with_header(headers, &wanted.name, |value| wanted.value.takes(value)) == Some(true)
+}
+
+/// Looks at a header's value, if it is there; several fields of a name are one value, joined by commas (RFC 9110 §5.3).
+pub(crate) fn with_header<H: HeaderSource + ?Sized, R>(
+    headers: &H,
+    name: &HeaderName,
+    look: impl FnOnce(&[u8]) -> R,
+) -> Option<R> {
+    let mut values = headers.values(name.as_str());
+    let first = values.next()?;
+    let Some(second) = values.next() else { return Some(look(first)) };
     let mut joined = SmallVec::<[u8; 256]>::from_slice(first);
     for value in std::iter::once(second).chain(values) {
         joined.push(b',');
         joined.extend_from_slice(value);
     }
-    wanted.value.takes(&joined)
+    Some(look(&joined))
 }

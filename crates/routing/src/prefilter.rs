@@ -5,6 +5,9 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Hir, HirKind};
 
+/// The length of the pieces by which patterns are looked up, in bytes: enough to tell thousands apart.
+pub(crate) const GRAM: usize = 4;
+
 /// What a path must have for a pattern to be worth running.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Prefilter {
@@ -32,6 +35,11 @@ impl Prefilter {
         });
         let (head, mask) = (first_bytes(&prefix), first_bytes(&vec![u8::MAX; prefix.len()]));
         Prefilter { head, mask, prefix, suffix, inner: inner.unwrap_or_default().into() }
+    }
+
+    /// Pieces that are in every path that the pattern matches. The last come first: paths begin alike.
+    pub(crate) fn grams(&self) -> impl Iterator<Item = &[u8]> {
+        [&self.prefix, &self.inner, &self.suffix].into_iter().flat_map(|literal| literal.windows(GRAM)).rev()
     }
 
     /// Whether the pattern may match a path that begins with these [`first_bytes`].

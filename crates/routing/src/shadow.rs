@@ -9,6 +9,7 @@ use portcullis_model::{Listener, Match, PathMatch, Rule, ValueMatch};
 use crate::ListenerTable;
 use crate::candidate::Candidate;
 use crate::paths::PathKey;
+use crate::ranked::Ranked;
 use crate::table::Table;
 
 /// A match that never takes a request, because another takes all that it would take.

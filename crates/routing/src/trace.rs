@@ -9,6 +9,7 @@ use portcullis_model::{HostPattern, PathMatch};
 use crate::candidate::Candidate;
 use crate::listener::Matched;
 use crate::paths::PathKey;
+use crate::ranked::Ranked;
 use crate::table::{Hosted, Table};
 use crate::{Criterion, Entry, HeaderSource, ListenerTable, Mismatch, Request};
 

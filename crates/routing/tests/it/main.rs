@@ -9,6 +9,7 @@
 mod agreement;
 mod build;
 mod calls;
+mod crowds;
 mod generate;
 mod hostnames;
 mod incremental;

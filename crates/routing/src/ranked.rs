@@ -1,0 +1,94 @@
+//! Matches in the order of precedence: one list, or many by what a request must have for them.
+
+use std::sync::Arc;
+
+use portcullis_model::Route;
+
+use crate::key::Key;
+use crate::keyed::{Keyed, KeyedMap};
+use crate::precedence::Rank;
+
+/// Matches up to which trying each costs less than finding out which to try.
+pub(crate) const TRIED_IN_TURN: usize = 8;
+
+/// A match, alone or with what is prepared for it.
+pub(crate) trait Ranked: Clone {
+    fn rank(&self) -> Rank<'_>;
+
+    fn is_of(&self, route: &Arc<Route>) -> bool;
+}
+
+/// Puts a match in its place.
+pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
+    let at = list.partition_point(|other| other.rank() < new.rank());
+    list.insert(at, new);
+}
+
+/// The first match of a list that fits, unless the `best` of other lists comes before it.
+pub(crate) fn first<'t, V: Ranked>(
+    best: Option<&'t V>,
+    list: &'t [V],
+    fits: impl Fn(&V) -> bool,
+) -> Option<&'t V> {
+    let mut before = list.iter().take_while(|one| best.is_none_or(|best| one.rank() < best.rank()));
+    before.find(|one| fits(one)).or(best)
+}
+
+/// Lists of matches by key. None is empty.
+#[derive(Clone)]
+pub(crate) struct Buckets<V>(KeyedMap<Bucket<V>>);
+
+#[derive(Clone)]
+struct Bucket<V> {
+    key: Key,
+    /// Shared, for a change copies the buckets of a whole shard.
+    list: Arc<Vec<V>>,
+}
+
+impl<V> Keyed for Bucket<V> {
+    type Key = [u8];
+
+    fn key(&self) -> &[u8] {
+        &self.key
+    }
+}
+
+impl<V> Default for Buckets<V> {
+    fn default() -> Self {
+        Buckets(KeyedMap::default())
+    }
+}
+
+impl<V: Ranked> Buckets<V> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> &[V] {
+        self.0.get(key).map_or(&[], |bucket| &bucket.list)
+    }
+
+    /// All lists, in no particular order.
+    pub(crate) fn lists(&self) -> impl Iterator<Item = &[V]> {
+        self.0.iter().map(|bucket| bucket.list.as_slice())
+    }
+
+    pub(crate) fn insert(&mut self, key: &[u8], new: V) {
+        let made = || Bucket { key: key.into(), list: Arc::new(Vec::with_capacity(1)) };
+        if let Some(bucket) = self.0.get_or_insert_with(key, made) {
+            insert(Arc::make_mut(&mut bucket.list), new);
+        }
+    }
+
+    /// Removes a route's matches from those of a key.
+    pub(crate) fn remove(&mut self, key: &[u8], route: &Arc<Route>) {
+        if !self.get(key).iter().any(|one| one.is_of(route)) {
+            return; // and what is shared stays so
+        }
+        let Some(bucket) = self.0.get_mut(key) else { return };
+        Arc::make_mut(&mut bucket.list).retain(|one| !one.is_of(route));
+        if bucket.list.is_empty() {
+            self.0.remove(key);
+        }
+    }
+}

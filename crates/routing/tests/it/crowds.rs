@@ -1,0 +1,120 @@
+//! So many matches of one path, or regular expressions of one host, that they are no longer tried in turn.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use portcullis_model::{ListenerProtocol, Match, Route, RouteOrder};
+use portcullis_routing::{HeaderSource, ListenerTable, PortTable, Preflight, Request};
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use crate::agreement::assert_agreement;
+use crate::build::{With, listener_of, port, prefix, regex, route, table};
+use crate::generate::cases;
+use crate::oracle::Asked;
+
+fn arb_match() -> impl Strategy<Value = Match> {
+    let piece =
+        select(&["/user", "/users", "/item", "/[a-z]+", "/(user|item)", "(/item)?", "/(?i:USER)"][..]);
+    let value = || option::weighted(0.85, select(&["1", "2", "3", "1,2", "~[23]"][..]));
+    (option::of(vec(piece, 1..4)), value(), value()).prop_map(|(pieces, one, two)| {
+        let path = pieces.map_or_else(|| prefix("/"), |pieces| regex(&pieces.concat()));
+        let headers = one.map(|one| ("x-one", one)).into_iter().chain(two.map(|two| ("x-two", two)));
+        headers.fold(path, |matched, (name, value)| matched.header(name, value))
+    })
+}
+
+fn arb_request() -> impl Strategy<Value = Asked> {
+    let field = (select(&["x-one", "x-two"][..]), select(&["1", "2", "3"][..]));
+    (vec(select(&["/user", "/users", "/item", "/x"][..]), 1..4), vec(field, 1..4)).prop_map(
+        |(path, fields)| Asked {
+            host: "a.test".into(),
+            path: path.concat(),
+            query: String::new(),
+            method: "GET".into(),
+            headers: fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        },
+    )
+}
+
+fn numbered((number, matches): (usize, Vec<Match>)) -> Arc<Route> {
+    Arc::new(route(&format!("r{number:04}"), &[], vec![matches]))
+}
+
+proptest! {
+    #![proptest_config(cases(60))]
+
+    #[test]
+    fn lookup_agrees_with_the_oracle_while_routes_come_and_go(
+        routes in vec(vec(arb_match(), 1..4), 50),
+        versions in vec(vec(any::<bool>(), 50), 4),
+        order in select(&[RouteOrder::BySpecificity, RouteOrder::AsWritten][..]),
+        requests in vec(arb_request(), 10),
+    ) {
+        let routes: Vec<_> = routes.into_iter().enumerate().map(numbered).collect();
+        let mut followed = PortTable::default();
+        for there in versions {
+            let routes = routes.iter().zip(there).filter(|(_, there)| *there).map(|(route, _)| Arc::clone(route));
+            let mut listener = listener_of("web", ListenerProtocol::Http, "", routes.collect());
+            Arc::make_mut(&mut listener).route_order = order;
+            followed = followed.update(&port(vec![listener]), |_, _, _| ());
+            for table in followed.listeners() {
+                requests.iter().for_each(|asked| assert_agreement(table, asked));
+            }
+        }
+    }
+}
+
+/// The headers of the last of a thousand tenants, which count how often they are looked at.
+#[derive(Default)]
+struct Counting(Cell<usize>);
+
+impl HeaderSource for Counting {
+    fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
+        self.0.set(self.0.get() + 1);
+        let fields = [("x-stage", "live"), ("x-tenant", "999")].into_iter();
+        fields.filter(move |(field, _)| *field == name).map(|(_, value)| value.as_bytes())
+    }
+}
+
+fn thousand(matched: impl Fn(usize) -> Match) -> Arc<ListenerTable<()>> {
+    let routes = (0..1_000).map(|number| numbered((number, vec![matched(number)])));
+    table(&listener_of("web", ListenerProtocol::Http, "", routes.collect()))
+}
+
+fn winner<'t>(table: &'t ListenerTable<()>, request: &Request<'_, Counting>) -> Option<&'t str> {
+    table.lookup(request).map(|matched| &*matched.entry().route().origin.name)
+}
+
+#[test]
+fn a_tenant_is_found_without_trying_the_others() {
+    let table =
+        thousand(|number| prefix("/").header("x-stage", "live").header("x-tenant", &number.to_string()));
+    let headers = Counting::default();
+    assert_eq!(winner(&table, &Request::new("a.test", "/", "", "GET", &headers)), Some("r0999"));
+    assert_eq!(
+        headers.0.get(),
+        22,
+        "both headers: for the first eight matches, for the index, for one match under each"
+    );
+}
+
+#[test]
+fn a_header_that_a_preflight_request_promises_may_have_any_value() {
+    let table = thousand(|number| prefix("/").header(&format!("x-{}", number / 500), &number.to_string()));
+    let (headers, preflight) = (Counting::default(), Preflight { method: "GET", headers: b"X-1" });
+    assert_eq!(
+        winner(&table, &Request::new("a.test", "/", "", "OPTIONS", &headers).announced(preflight)),
+        Some("r0500")
+    );
+}
+
+#[test]
+fn a_path_that_repeats_a_literal_has_its_pattern_tried_once() {
+    let table = thousand(|number| regex(&format!(".*/t{number}/.*")).header("x-absent", "1"));
+    let (headers, path) = (Counting::default(), "/t777/".repeat(100));
+    assert_eq!(winner(&table, &Request::new("a.test", &path, "", "GET", &headers)), None);
+    assert_eq!(headers.0.get(), 1);
+}
