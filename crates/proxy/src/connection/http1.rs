@@ -44,6 +44,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         first = false;
         let mut record = Record::new(connection.client.address, scratch.request.version());
         http1.start(&scratch.request);
+        let is_last = !scratch.request.keep_alive() && scratch.request.framing() == Framing::None;
         let ended = exchange(&connection, &mut http1, &mut scratch, &mut record).await;
         record.count(&connection.worker.metrics);
         connection.worker.scratches.give_back(scratch);
@@ -53,6 +54,9 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         log(&connection, &record);
         if !http1.ended() {
             return http1.cut();
+        }
+        if is_last && http1.is_quiet() {
+            return; // it has promised to say no more (RFC 9112 §9.6), so there is nothing to wait for
         }
         if !http1.persists() {
             return linger::close(http1.into_stream(), &connection).await;

@@ -54,6 +54,22 @@ fn a_slow_client_gets_its_whole_answer() {
     all_arrives(|| Client::over(narrow(running.address())));
 }
 
+/// Closing with bytes unread would reset the connection, and take back what the kernel has not sent yet.
+#[test]
+fn a_slow_client_gets_the_whole_answer_to_its_last_request_also_if_more_came_with_it() {
+    let backend = source();
+    let running = Running::start(&Gateway::to(backend.address));
+    for more in [0, 2, 40_000] {
+        let mut client = Client::over(narrow(running.address()));
+        client.send(format!(
+            "GET /100000 HTTP/1.1\r\nhost: a.test\r\nconnection: close\r\n\r\n{}",
+            "x".repeat(more)
+        ));
+        assert!(client.answer().body == text(100_000), "{more} bytes more");
+        assert_eq!(client.rest(), "");
+    }
+}
+
 /// TLS takes records for which the socket has no room, and holds them until it is asked again.
 #[test]
 fn a_slow_client_gets_its_whole_answer_over_tls() {

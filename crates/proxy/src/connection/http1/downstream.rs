@@ -90,6 +90,11 @@ impl Http1 {
         self.ended
     }
 
+    /// Whether nothing came after the request, and no TLS has a last word to exchange.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.input.is_empty() && matches!(self.stream, Stream::Clear(_))
+    }
+
     pub(super) fn into_stream(self) -> Stream {
         self.stream
     }
