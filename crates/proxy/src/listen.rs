@@ -1,6 +1,7 @@
 //! Listening sockets: one set per address and port, a socket of it for every worker.
 
 pub(crate) mod accept;
+pub(crate) mod balance;
 pub(crate) mod bind;
 pub(crate) mod inherited;
 pub(crate) mod proxy_protocol;
@@ -36,6 +37,12 @@ impl OpenPort {
         let slot = ConnectionSlot(std::sync::Arc::clone(self));
         let before = self.connections.fetch_add(1, Ordering::Relaxed);
         (before < limit).then_some(slot)
+    }
+}
+
+impl ConnectionSlot {
+    fn port(&self) -> &std::sync::Arc<OpenPort> {
+        &self.0
     }
 }
 

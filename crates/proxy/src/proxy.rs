@@ -178,7 +178,7 @@ impl ProxyHandle {
         let deadline = Instant::now() + drain.timeout;
         loop {
             std::thread::sleep(DRAIN_POLL); // the workers take in first what has come before they were told
-            if self.shared.open_connections() == 0 {
+            if self.shared.open_connections() == 0 && self.shared.balance.is_empty() {
                 return true;
             }
             if Instant::now() >= deadline {

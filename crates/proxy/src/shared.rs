@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
+use crate::listen::balance::Balance;
 use crate::listen::scarcity::Scarcity;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
@@ -21,6 +22,7 @@ pub(crate) struct Shared {
     pub(crate) logs: Logs,
     /// What came from a controller.
     pub(crate) taken: Taken,
+    pub(crate) balance: Balance,
     pub(crate) scarcity: Scarcity,
     /// What is known of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
@@ -51,6 +53,7 @@ impl Shared {
         Shared {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
+            balance: Balance::new(options.workers),
             options,
             access_log,
             logs: Logs::default(),

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::io;
-use std::net::{TcpListener as StdListener, UdpSocket};
+use std::net::{TcpListener as StdListener, TcpStream, UdpSocket};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -56,6 +56,8 @@ pub(crate) struct Worker {
 pub(crate) enum Command {
     /// Accept at this socket of a port's set.
     Listen(Arc<OpenPort>, StdListener),
+    /// Serve a connection that another worker has accepted.
+    Serve(TcpStream, accept::Admitted),
     /// Serve the datagrams that come to this socket of a port's set.
     Datagrams(Arc<OpenPort>, UdpSocket),
     /// Serve QUIC at this place.
@@ -81,6 +83,7 @@ impl WorkerHandle {
             tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())
         };
         let (commands, received) = mpsc::unbounded_channel();
+        shared.balance.enrol(index, &commands);
         let (ready, is_ready) = std::sync::mpsc::channel();
         let shared = Arc::clone(shared);
         let body = move || match runtime() {
@@ -137,6 +140,7 @@ async fn obey(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<Command>
                     tracing::error!(address = %port.local, %error, "a socket cannot be accepted at");
                 }
             },
+            Command::Serve(stream, admitted) => accept::take_over(&worker, stream, admitted),
             Command::Datagrams(port, socket) => {
                 let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
                 tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));

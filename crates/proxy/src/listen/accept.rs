@@ -9,11 +9,19 @@ use std::time::Instant;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use super::OpenPort;
+use super::balance::{self, Seat};
+use super::{ConnectionSlot, OpenPort};
 use crate::connection;
 use crate::reason::Reason;
 use crate::shared::Shared;
 use crate::worker::Worker;
+
+/// What a connection holds from being accepted to its end.
+pub(crate) struct Admitted {
+    peer: SocketAddr,
+    slot: ConnectionSlot,
+    pub(super) seat: Seat,
+}
 
 /// Accepts at one socket until `closing` says so.
 pub(crate) async fn accept(
@@ -43,11 +51,30 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
         worker.metrics.refused(Reason::ConnectionLimit);
         return;
     };
-    let (worker, port) = (Rc::clone(worker), Arc::clone(port));
+    let Some(seat) = worker.shared.balance.seat(worker.index) else { return };
+    let admitted = Admitted { peer, slot, seat };
+    if admitted.seat.worker() == worker.index {
+        return serve(worker, stream, admitted);
+    }
+    match stream.into_std() {
+        Ok(stream) => balance::hand_over(stream, admitted),
+        Err(error) => tracing::warn!(%peer, %error, "a connection cannot be given to another worker"),
+    }
+}
+
+/// Serves a connection that another worker has accepted.
+pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, admitted: Admitted) {
+    match TcpStream::from_std(stream) {
+        Ok(stream) => serve(worker, stream, admitted),
+        Err(_) => worker.metrics.refused(Reason::OutOfDescriptors), // the kernel watches no more
+    }
+}
+
+fn serve(worker: &Rc<Worker>, stream: TcpStream, Admitted { peer, slot, seat }: Admitted) {
+    let worker = Rc::clone(worker);
     tokio::task::spawn_local(async move {
-        let _slot = slot;
-        let _open = worker.open_connection();
-        connection::serve(&worker, stream, peer, &port).await;
+        let _held = (seat, worker.open_connection());
+        connection::serve(&worker, stream, peer, slot.port()).await;
     });
 }
 

@@ -35,3 +35,4 @@ mod tls_routes;
 mod udp;
 mod upstream_tls;
 mod websocket_streams;
+mod workers;
