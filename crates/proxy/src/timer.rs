@@ -26,6 +26,9 @@ const NEVER: u64 = u64::MAX;
 pub(crate) struct Wheel {
     start: Instant,
     buckets: RefCell<BTreeMap<u64, Vec<Rc<Entry>>>>,
+    /// The entries of timers that have gone, for the next ones. Buckets hold an entry for up to a minute: with one for each
+    /// stream that would be millions.
+    spare: RefCell<Vec<Rc<Entry>>>,
     /// Told when the earliest bucket changed.
     changed: Notify,
 }
@@ -48,15 +51,21 @@ impl Wheel {
         Rc::new(Wheel {
             start: Instant::now(),
             buckets: RefCell::new(BTreeMap::new()),
+            spare: RefCell::default(),
             changed: Notify::new(),
         })
     }
 
     /// A timer without a deadline.
     pub(crate) fn timer(self: &Rc<Wheel>) -> Timer {
-        let entry =
-            Entry { deadline: Cell::new(NEVER), looked_at: Cell::new(NEVER), waker: RefCell::new(None) };
-        Timer { wheel: Rc::clone(self), entry: Rc::new(entry) }
+        let new = || {
+            Rc::new(Entry {
+                deadline: Cell::new(NEVER),
+                looked_at: Cell::new(NEVER),
+                waker: RefCell::new(None),
+            })
+        };
+        Timer { wheel: Rc::clone(self), entry: self.spare.borrow_mut().pop().unwrap_or_else(new) }
     }
 
     /// Ends deadlines as they come; runs as long as the worker.
@@ -66,9 +75,8 @@ impl Wheel {
             match first {
                 None => self.changed.notified().await,
                 Some(tick) => {
-                    let at = self.start + TICK * u32::try_from(tick).unwrap_or(u32::MAX);
                     tokio::select! {
-                        () = tokio::time::sleep_until(at.into()) => self.turn(),
+                        () = tokio::time::sleep_until(self.beginning(tick).into()) => self.turn(),
                         () = self.changed.notified() => {}
                     }
                 }
@@ -87,6 +95,10 @@ impl Wheel {
     fn tick(&self, now: Instant) -> u64 {
         let elapsed = now.saturating_duration_since(self.start);
         u64::try_from(elapsed.as_nanos() / TICK.as_nanos()).unwrap_or(NEVER - 1)
+    }
+
+    fn beginning(&self, tick: u64) -> Instant {
+        self.start + Duration::from_nanos_u128(TICK.as_nanos() * u128::from(tick))
     }
 
     fn turn(&self) {
@@ -185,6 +197,7 @@ impl Drop for Timer {
     fn drop(&mut self) {
         self.clear();
         self.entry.waker.take();
+        self.wheel.spare.borrow_mut().push(Rc::clone(&self.entry));
     }
 }
 
@@ -256,14 +269,34 @@ mod tests {
     #[test]
     fn an_ended_task_leaves_the_wheel() {
         on_a_worker(async |wheel| {
-            let timer = wheel.timer();
+            let (timer, other) = (wheel.timer(), wheel.timer());
             timer.set(Duration::from_millis(5));
             drop(timer);
-            let other = wheel.timer();
             other.set(Duration::from_millis(20));
             within(&other, std::future::pending::<()>()).await;
             assert!(wheel.buckets.borrow().is_empty());
         });
+    }
+
+    #[test]
+    fn timers_that_follow_each_other_take_one_place_and_inherit_no_deadline() {
+        on_a_worker(async |wheel| {
+            (0..1000).for_each(|_| wheel.timer().set(Duration::from_millis(5)));
+            assert_eq!(wheel.buckets.borrow().values().map(Vec::len).sum::<usize>(), 1);
+            let (next, before) = (wheel.timer(), Instant::now());
+            assert_eq!(next.entry.deadline.get(), NEVER);
+            next.set(Duration::from_millis(40));
+            assert_eq!(within(&next, std::future::pending::<()>()).await, None);
+            assert!(before.elapsed() >= Duration::from_millis(40));
+        });
+    }
+
+    /// After 248 days there are more ticks than 32 bits count.
+    #[test]
+    fn the_wheel_keeps_time_for_years() {
+        let wheel = Wheel::new();
+        let later = wheel.start + Duration::from_secs(1000 * 24 * 3600);
+        assert_eq!(wheel.beginning(wheel.tick(later)), later);
     }
 
     /// A connection that came and went costs its memory only while it was there.
