@@ -1,24 +1,24 @@
 //! A hash map in shards that successive versions share.
 
+mod shard;
+
 use std::hash::BuildHasher;
 use std::iter::repeat_n;
 use std::sync::Arc;
 
 use foldhash::fast::RandomState;
-use hashbrown::HashTable;
 
+use self::shard::Shard;
 use crate::keyed::Keyed;
 
 /// Shards in a row. A change copies one shard, its row and the list of rows.
 const ROW: usize = 16;
-/// Shards of which the heads stay in a processor's cache, so that a lookup does not wait for them.
+/// Shards of which the rows stay in a processor's cache, so that a lookup does not wait for them.
 const CACHED: usize = 256;
 /// Mean number of values of a shard above which there are four times as many shards, until they are [`CACHED`].
 const SMALL_SHARD_VALUES: usize = 16;
 /// The same from then on: lookups count for more than changes.
 const SHARD_VALUES: usize = 64;
-
-type Shard<V> = Arc<HashTable<V>>;
 
 /// A map of values by their keys.
 pub(crate) struct Shards<V> {
@@ -63,12 +63,6 @@ impl<V> Shards<V> {
     fn shards(&self) -> impl Iterator<Item = &Shard<V>> {
         self.rows.iter().flat_map(|row| row.iter())
     }
-
-    /// The row and the place in it, by bits of the hash that neither choose a bucket in a shard nor are compared there.
-    fn shard_of(&self, hash: u64) -> (usize, usize) {
-        let shard = (hash >> 32) as usize & (self.count - 1);
-        (shard / ROW, shard % ROW)
-    }
 }
 
 impl<V: Keyed + Clone> Shards<V> {
@@ -77,14 +71,13 @@ impl<V: Keyed + Clone> Shards<V> {
     }
 
     pub(crate) fn get(&self, key: &V::Key) -> Option<&V> {
-        let hash = self.hasher.hash_one(key);
-        let (row, place) = self.shard_of(hash);
-        self.rows.get(row)?.get(place)?.find(hash, |value| value.key() == key)
+        let (row, place, hash) = self.locate(key);
+        self.rows.get(row)?.get(place)?.get(hash, key)
     }
 
     pub(crate) fn get_mut(&mut self, key: &V::Key) -> Option<&mut V> {
-        let hash = self.hasher.hash_one(key);
-        self.shard_mut(hash)?.find_mut(hash, |value| value.key() == key)
+        let (shard, hash) = self.shard_mut(key)?;
+        shard.get_mut(hash, key)
     }
 
     /// Inserts a value whose key is not there.
@@ -94,30 +87,32 @@ impl<V: Keyed + Clone> Shards<V> {
     }
 
     pub(crate) fn remove(&mut self, key: &V::Key) {
-        let hash = self.hasher.hash_one(key);
-        let Some(table) = self.shard_mut(hash) else { return };
-        if let Ok(found) = table.find_entry(hash, |value| value.key() == key) {
-            found.remove();
+        if self.shard_mut(key).and_then(|(shard, hash)| shard.remove(hash, key)).is_some() {
             self.len -= 1;
             self.reshard_for(self.len);
         }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &V> {
-        self.shards().flat_map(|shard| shard.iter())
+        self.shards().flat_map(Shard::iter)
     }
 
-    fn shard_mut(&mut self, hash: u64) -> Option<&mut HashTable<V>> {
-        let (row, place) = self.shard_of(hash);
+    /// A key's row and its shard's place in that, by one half of its hash; and the other half, for the shard.
+    fn locate(&self, key: &V::Key) -> (usize, usize, u32) {
+        let hash = self.hasher.hash_one(key);
+        let shard = (hash >> 32) as usize & (self.count - 1);
+        (shard / ROW, shard % ROW, (hash & 0xffff_ffff) as u32)
+    }
+
+    fn shard_mut(&mut self, key: &V::Key) -> Option<(&mut Shard<V>, u32)> {
+        let (row, place, hash) = self.locate(key);
         let row = Arc::make_mut(Arc::make_mut(&mut self.rows).get_mut(row)?);
-        row.get_mut(place).map(Arc::make_mut)
+        Some((row.get_mut(place)?, hash))
     }
 
     fn place(&mut self, value: V) {
-        let hasher = self.hasher.clone();
-        let hash = hasher.hash_one(value.key());
-        if let Some(table) = self.shard_mut(hash) {
-            table.insert_unique(hash, value, |value| hasher.hash_one(value.key()));
+        if let Some((shard, hash)) = self.shard_mut(value.key()) {
+            shard.insert(hash, value);
             self.len += 1;
         }
     }
@@ -179,7 +174,7 @@ mod tests {
     #[test]
     fn no_shard_has_much_more_than_its_part() {
         let shards = shards(10_000);
-        let most = shards.shards().map(|shard| shard.len()).max();
+        let most = shards.shards().map(|shard| shard.iter().count()).max();
         assert!(most.is_some_and(|most| (40..3 * SHARD_VALUES).contains(&most)), "{most:?}");
     }
 
@@ -188,7 +183,10 @@ mod tests {
         let map = shards(5_000);
         let mut changed = map.clone();
         changed.get_mut(b"17").unwrap().1 = 1;
-        let shared = map.shards().zip(changed.shards()).filter(|(one, two)| Arc::ptr_eq(one, two));
+        let shared = map
+            .shards()
+            .zip(changed.shards())
+            .filter(|(one, two)| one.iter().zip(two.iter()).all(|(a, b)| std::ptr::eq(a, b)));
         assert_eq!(shared.count(), map.count - 1);
     }
 }

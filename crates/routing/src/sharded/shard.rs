@@ -1,0 +1,125 @@
+//! A small hash table in one allocation, by linear probing.
+//!
+//! Between two requests the kernel pushes large tables out of the processor's cache. A lookup here waits for memory once; in
+//! a general table behind an `Arc` it waits three times, for head, control bytes and value.
+
+use std::iter::repeat_n;
+use std::sync::Arc;
+
+use crate::keyed::Keyed;
+
+/// Values with their hashes. The slots are a power of two, and a quarter at least are free; no free one lies between a value
+/// and the slot that its hash names.
+pub(super) struct Shard<V> {
+    slots: Arc<[Option<(u32, V)>]>,
+    len: usize,
+}
+
+impl<V> Clone for Shard<V> {
+    fn clone(&self) -> Self {
+        Shard { slots: Arc::clone(&self.slots), len: self.len }
+    }
+}
+
+impl<V> Default for Shard<V> {
+    fn default() -> Self {
+        Shard { slots: Arc::new([None, None, None, None]), len: 0 }
+    }
+}
+
+impl<V: Keyed + Clone> Shard<V> {
+    pub(super) fn get(&self, hash: u32, key: &V::Key) -> Option<&V> {
+        self.find(hash, key).map(|(_, value)| value)
+    }
+
+    pub(super) fn get_mut(&mut self, hash: u32, key: &V::Key) -> Option<&mut V> {
+        let (at, _) = self.find(hash, key)?;
+        Arc::make_mut(&mut self.slots).get_mut(at)?.as_mut().map(|(_, value)| value)
+    }
+
+    /// Inserts a value whose key is not there.
+    pub(super) fn insert(&mut self, hash: u32, value: V) {
+        self.len += 1;
+        if self.len * 4 > self.slots.len() * 3 {
+            let mut larger: Arc<[_]> = repeat_n(None, self.slots.len() * 2).collect();
+            let slots = Arc::make_mut(&mut larger);
+            self.slots.iter().flatten().for_each(|held| place(slots, held.clone()));
+            self.slots = larger;
+        }
+        place(Arc::make_mut(&mut self.slots), (hash, value));
+    }
+
+    pub(super) fn remove(&mut self, hash: u32, key: &V::Key) -> Option<V> {
+        let (at, _) = self.find(hash, key)?;
+        let slots = Arc::make_mut(&mut self.slots);
+        let (_, removed) = slots.get_mut(at)?.take()?;
+        self.len -= 1;
+        // Those behind it may have passed its slot on the way to theirs.
+        for behind in probes(at + 1, slots.len()) {
+            let Some(held) = slots.get_mut(behind).and_then(Option::take) else { break };
+            place(slots, held);
+        }
+        Some(removed)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &V> {
+        self.slots.iter().flatten().map(|(_, value)| value)
+    }
+
+    fn find(&self, hash: u32, key: &V::Key) -> Option<(usize, &V)> {
+        for at in probes(hash as usize, self.slots.len()) {
+            let (its_hash, value) = self.slots.get(at)?.as_ref()?;
+            if *its_hash == hash && value.key() == key {
+                return Some((at, value));
+            }
+        }
+        None
+    }
+}
+
+/// Every slot once, from one on.
+fn probes(from: usize, slots: usize) -> impl Iterator<Item = usize> {
+    (0..slots).map(move |step| from.wrapping_add(step) & (slots - 1))
+}
+
+fn place<V>(slots: &mut [Option<(u32, V)>], held: (u32, V)) {
+    let free = probes(held.0 as usize, slots.len()).find(|at| matches!(slots.get(*at), Some(None)));
+    if let Some(slot) = free.and_then(|at| slots.get_mut(at)) {
+        *slot = Some(held);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    impl Keyed for usize {
+        type Key = usize;
+
+        fn key(&self) -> &usize {
+            self
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn it_is_a_set_also_where_hashes_collide_and_wrap_around(hashes in vec(28..36_u32, 30), toggled in vec(0..30_usize, 100)) {
+            let (mut shard, mut set) = (Shard::default(), BTreeSet::new());
+            for key in toggled {
+                let removed = shard.remove(hashes[key], &key);
+                prop_assert_eq!(removed, set.take(&key));
+                if removed.is_none() {
+                    shard.insert(hashes[key], key);
+                    set.insert(key);
+                }
+                prop_assert!((0..30).all(|key| shard.get(hashes[key], &key) == set.get(&key)));
+                prop_assert_eq!(shard.iter().count(), set.len());
+            }
+        }
+    }
+}
