@@ -26,8 +26,8 @@ pub(crate) const MOVE: Duration = Duration::from_millis(50);
 pub(crate) const SILENCE: Duration = Duration::from_millis(100);
 
 /// Events without a removal among them are acted on when none has followed for this long: a removal may be
-/// the first half of an editor's way of saving.
-pub(crate) const QUIET: Duration = Duration::from_millis(1);
+/// the first half of an editor's way of saving. Longer than a program takes from one file to the next; every change waits for it.
+pub(crate) const QUIET: Duration = Duration::from_micros(500);
 
 /// A file changed within this time may be changed again without its times showing it.
 pub(crate) const FRESH: Duration = Duration::from_millis(100);

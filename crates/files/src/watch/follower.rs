@@ -163,6 +163,9 @@ impl Follower {
                 {
                     self.due.remove(&path);
                     self.busy.insert(path, Instant::now());
+                    if let Some(batch) = &mut self.batch {
+                        batch.last = Instant::now();
+                    }
                 }
             }
             Effect::MadeFolder => self.mark(path, Cause::Made),

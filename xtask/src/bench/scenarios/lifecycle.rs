@@ -13,7 +13,7 @@ pub(super) fn churn() -> Scenario {
     Scenario {
         name: "churn",
         about: "A route in a file of its own changes, and its answers tell its version; none may fail or go back to an older one.\n\
-                Times run from the file's rename to the first new answer, so they include the millisecond for which the watcher\n\
+                Times run from the file's rename to the first new answer, so they include the 0.5 ms for which the watcher\n\
                 waits for further events. \"An hour's worth\" is 12,000 changes in a minute under 5,000 requests a second, each of\n\
                 which also replaces a route, host, Service and EndpointSlice with ones of new names; late growth is that of RSS\n\
                 over the second half. Changes that come faster than they are taken in are served as one.",
