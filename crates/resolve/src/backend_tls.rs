@@ -10,7 +10,7 @@ mod own;
 mod room;
 mod targets;
 
-pub(crate) use outcome::{PolicyOutcome, refused_status};
+pub(crate) use outcome::{outcome, refused_status};
 pub(crate) use own::OwnTls;
 pub(crate) use room::Unapplied;
 pub(crate) use targets::BackendTls;

@@ -23,9 +23,9 @@ use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::view::View;
 pub(crate) use endpoints::{EndpointsOf, address};
-pub(crate) use external::BackendOutcome;
+pub(crate) use external::backend_outcome;
 pub(crate) use protocols::Speech;
-pub(crate) use slices::SliceOutcome;
+pub(crate) use slices::slice_outcome;
 
 /// Why a backend's share fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,8 +65,11 @@ pub(crate) fn resolve_as(
 ) -> (Origin, Result<ClusterKey, Refusal>) {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
-    let named =
-        Origin { kind: kind.into(), namespace: Arc::clone(&namespace), name: reference.name.shared() };
+    let named = Origin {
+        kind: reference.kind.shared(),
+        namespace: Arc::clone(&namespace),
+        name: reference.name.shared(),
+    };
     if !permits(view, &Referrer::of(route), group, kind, &namespace, name) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");

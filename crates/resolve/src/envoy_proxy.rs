@@ -27,7 +27,7 @@ pub use effect::FieldEffect;
 pub(crate) use effect::{envoy, in_fleets, native, of_process};
 pub(crate) use metric_sinks::metric_collectors;
 pub use metric_sinks::{MetricCollector, process_metric_collectors};
-pub(crate) use outcome::{ProxyOutcome, refused_status};
+pub(crate) use outcome::{outcome, refused_status};
 pub(crate) use parameters::{of_class, of_gateway};
 pub(crate) use process::RoutesToServices;
 pub use process::process_settings;

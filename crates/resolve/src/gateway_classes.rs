@@ -65,36 +65,27 @@ pub(crate) fn is_foreign(view: &View<'_>, class: &GatewayClass) -> bool {
         && !class.spec.controller_name.as_str().starts_with("portcullis.dev/")
 }
 
-/// The status of a GatewayClass.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ClassOutcome {
-    pub(crate) key: ObjectKey,
-}
-
 /// The feature that is in effect only where there can be ClusterTrustBundles (GEP-5075).
 const TRUST_BUNDLES: &str = "ClusterTrustBundle";
 
-impl Query for ClassOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(class) = view.gateway_class(&self.key) else { return Outcome::default() };
-        if !view.engine().owns(class.spec.controller_name.as_str()) {
-            return Outcome::default();
-        }
-        let mut findings = Vec::new();
-        let mut conditions = Conditions::at(class.metadata.generation.unwrap_or(1));
-        findings.extend(envoy_proxy::of_class(view, &class, is_foreign(view, &class)).finding);
-        let refusals = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
-        conditions.resolved(condition::ACCEPTED, "Accepted", "the class is ours", refusals);
-        findings.extend(bundle::unknown(view));
-        let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
-        let message = "the Gateway API's version is supported";
-        conditions.resolved(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
-        let is_there = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
-        let features = view.engine().capabilities.features.iter().filter(is_there);
-        let supported_features = features.map(|name| SupportedFeature { name: (*name).into() }).collect();
-        let status = GatewayClassStatus { conditions: conditions.finish(), supported_features };
-        Outcome::new(&self.key, Some(Status::GatewayClass(status)), &findings)
+/// The status of a GatewayClass.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(class) = view.gateway_class(key) else { return Outcome::default() };
+    if !view.engine().owns(class.spec.controller_name.as_str()) {
+        return Outcome::default();
     }
+    let mut findings = Vec::new();
+    let mut conditions = Conditions::at(class.metadata.generation.unwrap_or(1));
+    findings.extend(envoy_proxy::of_class(view, &class, is_foreign(view, &class)).finding);
+    let refusals = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
+    conditions.resolved(condition::ACCEPTED, "Accepted", "the class is ours", refusals);
+    findings.extend(bundle::unknown(view));
+    let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
+    let message = "the Gateway API's version is supported";
+    conditions.resolved(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
+    let is_there = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
+    let features = view.engine().capabilities.features.iter().filter(is_there);
+    let supported_features = features.map(|name| SupportedFeature { name: (*name).into() }).collect();
+    let status = GatewayClassStatus { conditions: conditions.finish(), supported_features };
+    Outcome::new(key, Some(Status::GatewayClass(status)), &findings)
 }

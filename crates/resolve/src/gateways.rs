@@ -25,7 +25,7 @@ pub(crate) use fleet::FleetOf;
 pub use governance::Governance;
 pub(crate) use governance::GovernanceOf;
 pub(crate) use groups::{Group, GroupOf, Relation};
-pub(crate) use status::{GatewayOutcome, GatewayProgrammed, ProgrammedState};
+pub(crate) use status::{GatewayProgrammed, ProgrammedState, outcome};
 
 /// A Gateway of ours, apart from its listeners. Nothing if it does not exist or its class is not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -31,17 +31,18 @@ pub(crate) fn meaning(
     served: impl FnOnce(Arc<Route>) -> ServedRoute,
 ) -> Option<RouteMeaning> {
     let common = Common::read(view, key)?;
-    let rules: Vec<Arc<RuleMeaning>> =
-        (0..rules).map(|index| view.get(&RuleOf { route: key.clone(), index })).collect();
+    let rules: Vec<RuleMeaning> = (0..rules).map(|index| RuleOf { route: key, index }.read(view)).collect();
     let mut findings: Vec<Finding> = Vec::new();
+    let mut understood = Vec::with_capacity(rules.len());
     for rule in &rules {
+        understood.extend(rule.rule.clone());
         findings.extend(rule.invalid.iter().chain(&rule.unresolved).chain(&rule.notes).cloned());
     }
     let route = Route {
         origin: origin(key),
         age: age(common.metadata),
         hostnames: common.hostnames(),
-        rules: rules.iter().filter_map(|rule| rule.rule.clone()).collect(),
+        rules: understood,
     };
     let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
     let (refusal, dropped) = verdict(&invalid);

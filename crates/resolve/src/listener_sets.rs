@@ -13,7 +13,7 @@ use crate::memo::Query;
 use crate::tally::Tally;
 use crate::view::View;
 use status::IsGood;
-pub(crate) use status::SetOutcome;
+pub(crate) use status::outcome;
 
 /// Where a ListenerSet stands.
 #[derive(Clone, Debug, PartialEq, Eq)]

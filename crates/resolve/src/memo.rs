@@ -32,6 +32,11 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Answers from the view alone.
     fn compute(&self, view: &View<'_>) -> Self::Value;
 
+    /// Lets a new answer keep the allocations of the old one's parts, where they are equal.
+    fn reuse(new: &mut Self::Value, old: &Self::Value) {
+        let _ = (new, old);
+    }
+
     /// Whether waves stop at it until its answer is known to be another.
     fn dam(&self) -> Option<Dam> {
         None
@@ -79,7 +84,7 @@ type Value = Arc<dyn Any + Send + Sync>;
 
 /// A query whose type is forgotten.
 trait Erased: Debug + Send + Sync {
-    fn run(&self, view: &View<'_>) -> Value;
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
     fn revises(&self) -> bool;
     fn as_dam(&self) -> Option<Dam>;
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
@@ -88,8 +93,12 @@ trait Erased: Debug + Send + Sync {
 }
 
 impl<Q: Query> Erased for Q {
-    fn run(&self, view: &View<'_>) -> Value {
-        Arc::new(self.compute(view))
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value {
+        let mut new = self.compute(view);
+        if let Some(old) = old.and_then(|old| old.downcast_ref()) {
+            Q::reuse(&mut new, old);
+        }
+        Arc::new(new)
     }
 
     fn as_dam(&self) -> Option<Dam> {
@@ -162,6 +171,12 @@ impl Memo {
         node
     }
 
+    /// The query of a node, if it is of this type and still pinned.
+    pub(crate) fn pinned<Q: Query>(&self, node: NodeId) -> Option<Q> {
+        let graph = self.graph.borrow();
+        graph.query(node).filter(|_| graph.is_pinned(node))?.as_any().downcast_ref().cloned()
+    }
+
     /// Undoes [`Memo::pin`].
     pub(crate) fn unpin(&self, node: NodeId) {
         self.graph.borrow_mut().unpin(node);
@@ -220,7 +235,8 @@ impl Memo {
         if revises && self.revise(view, node, &query) {
             return;
         }
-        let (value, reads) = self.reading(node, || query.run(view));
+        let old = self.graph.borrow().value(node);
+        let (value, reads) = self.reading(node, || query.run(view, old.as_ref()));
         let mut graph = self.graph.borrow_mut();
         graph.finish(node, value);
         graph.replace_reads(node, reads);

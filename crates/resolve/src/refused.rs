@@ -16,40 +16,30 @@ use crate::envoy_proxy;
 use crate::finding::{Conditions, condition};
 use crate::gateway_classes::Class;
 use crate::gateways::OurGateway;
-use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 
 /// What is said about an object that is refused, as far as what is written of it tells whose it is.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RefusedOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for RefusedOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(refusal) = view.refusal(&self.key) else { return Outcome::default() };
-        let status = match self.key.kind {
-            Kind::GatewayClass => gateway_class(view, refusal),
-            Kind::Gateway => gateway(view, refusal),
-            Kind::ListenerSet => listener_set(view, &self.key, refusal),
-            Kind::BackendTlsPolicy => {
-                let conditions = verdicts(refusal, &[(condition::ACCEPTED, "Invalid")]);
-                let status = refused_status(view, &self.key, &conditions);
-                (!status.ancestors.is_empty()).then_some(Status::Policy(status))
-            }
-            Kind::EnvoyProxy => {
-                let conditions = verdicts(refusal, &[(condition::ACCEPTED, "InvalidParameters")]);
-                let status = envoy_proxy::refused_status(view, &self.key, &conditions);
-                (!status.ancestors.is_empty()).then_some(Status::EnvoyProxy(status))
-            }
-            kind if kind.is_route() => route(view, &self.key, refusal),
-            _ => None,
-        };
-        Outcome { status: status.map(std::sync::Arc::new), diagnostics: refusal.diagnostics.clone().into() }
-    }
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(refusal) = view.refusal(key) else { return Outcome::default() };
+    let status = match key.kind {
+        Kind::GatewayClass => gateway_class(view, refusal),
+        Kind::Gateway => gateway(view, refusal),
+        Kind::ListenerSet => listener_set(view, key, refusal),
+        Kind::BackendTlsPolicy => {
+            let conditions = verdicts(refusal, &[(condition::ACCEPTED, "Invalid")]);
+            let status = refused_status(view, key, &conditions);
+            (!status.ancestors.is_empty()).then_some(Status::Policy(status))
+        }
+        Kind::EnvoyProxy => {
+            let conditions = verdicts(refusal, &[(condition::ACCEPTED, "InvalidParameters")]);
+            let status = envoy_proxy::refused_status(view, key, &conditions);
+            (!status.ancestors.is_empty()).then_some(Status::EnvoyProxy(status))
+        }
+        kind if kind.is_route() => route(view, key, refusal),
+        _ => None,
+    };
+    Outcome { status: status.map(std::sync::Arc::new), diagnostics: refusal.diagnostics.clone().into() }
 }
 
 fn gateway_class(view: &View<'_>, refusal: &Refusal) -> Option<Status> {

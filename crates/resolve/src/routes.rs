@@ -5,5 +5,5 @@ mod meaning;
 mod status;
 
 pub(crate) use common::Common;
-pub(crate) use meaning::{Meaning, RouteClusters, RouteMeaning, ServedRoute, verdict};
-pub(crate) use status::RouteOutcome;
+pub(crate) use meaning::{Meaning, RouteMeaning, ServedRoute, clusters, verdict};
+pub(crate) use status::outcome;

@@ -11,34 +11,20 @@ use super::room::Concerned;
 use super::targets::{Claimants, Target};
 use crate::causes::{POLICY_CONFLICTED, POLICY_INVALID, POLICY_TARGET};
 use crate::finding::{Conditions, Finding, condition, messages};
-use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 
 /// The status of a BackendTLSPolicy: an entry for each Gateway of ours whose routes lead to a target.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct PolicyOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for PolicyOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(policy) = view.backend_tls_policy(&self.key) else { return Outcome::default() };
-        let meaning = view.get(&Meaning { policy: self.key.clone() });
-        let faults = faults(view, &self.key, &policy.spec.target_refs);
-        let conditions = conditions(
-            policy.metadata.generation.unwrap_or(1),
-            &faults,
-            policy.spec.target_refs.len(),
-            &meaning,
-        );
-        let status = status(view, &self.key, &conditions);
-        let mut findings = faults;
-        findings.extend(meaning.refusals.iter().chain(&meaning.unresolved).chain(&meaning.notes).cloned());
-        Outcome::new(&self.key, Some(Status::Policy(status)), &findings)
-    }
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(policy) = view.backend_tls_policy(key) else { return Outcome::default() };
+    let meaning = view.get(&Meaning { policy: key.clone() });
+    let faults = faults(view, key, &policy.spec.target_refs);
+    let conditions =
+        conditions(policy.metadata.generation.unwrap_or(1), &faults, policy.spec.target_refs.len(), &meaning);
+    let status = status(view, key, &conditions);
+    let mut findings = faults;
+    findings.extend(meaning.refusals.iter().chain(&meaning.unresolved).chain(&meaning.notes).cloned());
+    Outcome::new(key, Some(Status::Policy(status)), &findings)
 }
 
 /// The status of a policy that admission refuses.

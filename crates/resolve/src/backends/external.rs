@@ -12,7 +12,6 @@ use crate::causes::{
     BACKEND_NOT_FOUND, BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_VALUE,
 };
 use crate::finding::Finding;
-use crate::memo::Query;
 use crate::outcome::Outcome;
 use crate::view::View;
 
@@ -44,26 +43,17 @@ pub(super) fn resolve(view: &View<'_>, key: &ObjectKey, speech: Speech) -> Resul
 }
 
 /// What is said about a Backend. It has no status of ours: in a cluster it is another controller's to write.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct BackendOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for BackendOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(backend) = view.backend(&self.key) else { return Outcome::default() };
-        let mut findings = Vec::new();
-        let spec = FieldPath::of("spec");
-        if backend.spec.fallback == Some(true) {
-            findings.push(Finding::plain(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
-        }
-        findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
-        let own = view.get(&OwnTls { backend: self.key.clone() });
-        findings.extend(own.iter().flat_map(|own| own.findings.iter().cloned()));
-        Outcome::new(&self.key, None, &findings)
+pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(backend) = view.backend(key) else { return Outcome::default() };
+    let mut findings = Vec::new();
+    let spec = FieldPath::of("spec");
+    if backend.spec.fallback == Some(true) {
+        findings.push(Finding::plain(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
     }
+    findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
+    let own = view.get(&OwnTls { backend: key.clone() });
+    findings.extend(own.iter().flat_map(|own| own.findings.iter().cloned()));
+    Outcome::new(key, None, &findings)
 }
 
 fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Vec<Finding> {

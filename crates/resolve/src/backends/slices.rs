@@ -11,27 +11,17 @@ use portcullis_store::SERVICE_NAME;
 use super::services::TCP;
 use crate::causes::{BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT};
 use crate::finding::Finding;
-use crate::memo::Query;
 use crate::outcome::Outcome;
 use crate::view::View;
 
 /// What is said about an EndpointSlice: where its endpoints may not be, and what of it has no effect.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct SliceOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for SliceOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(slice) = view.endpoint_slice(&self.key) else { return Outcome::default() };
-        let mut findings = out_of_scope(&view.engine().upstreams, &slice);
-        if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
-            findings.extend(app_protocols(view, &self.key, &slice));
-        }
-        Outcome::new(&self.key, None, &findings)
+pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(slice) = view.endpoint_slice(key) else { return Outcome::default() };
+    let mut findings = out_of_scope(&view.engine().upstreams, &slice);
+    if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
+        findings.extend(app_protocols(view, key, &slice));
     }
+    Outcome::new(key, None, &findings)
 }
 
 fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {

@@ -135,41 +135,32 @@ fn values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
 }
 
 /// The status of an EnvoyProxy: an entry for each GatewayClass and Gateway of ours that uses it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ProxyOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for ProxyOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(proxy) = view.envoy_proxy(&self.key) else { return Outcome::default() };
-        let users = users(view, &self.key);
-        let generation = proxy.metadata.generation.unwrap_or(1);
-        let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
-        for user in &users {
-            let judged = view.get(&Judged { proxy: self.key.clone(), foreign: user.foreign });
-            let Judgement::Read { refusals, notes } = judged.as_ref() else { continue };
-            let conditions = conditions(generation, refusals, notes);
-            ancestors.extend(
-                user.reference.clone().map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions }),
-            );
-            findings.extend(refusals.iter().chain(notes).cloned());
-            findings.extend(of_class_alone(&proxy.spec, &user.key));
-        }
-        if !users.is_empty() {
-            findings.extend(not_of_process(view, &self.key, &proxy.spec));
-            // What backends come to may depend on what governs them all: it is asked here, where nothing else depends on it.
-            findings.extend(collectors::findings(view, &self.key, &proxy.spec));
-        }
-        if users.is_empty() {
-            findings.push(Finding::plain(&PROXY_UNUSED, FieldPath::ROOT));
-        }
-        ancestors.extend(left_behind(view, &self.key, &users));
-        let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
-        Outcome::new(&self.key, status, &findings)
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(proxy) = view.envoy_proxy(key) else { return Outcome::default() };
+    let users = users(view, key);
+    let generation = proxy.metadata.generation.unwrap_or(1);
+    let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
+    for user in &users {
+        let judged = view.get(&Judged { proxy: key.clone(), foreign: user.foreign });
+        let Judgement::Read { refusals, notes } = judged.as_ref() else { continue };
+        let conditions = conditions(generation, refusals, notes);
+        ancestors.extend(
+            user.reference.clone().map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions }),
+        );
+        findings.extend(refusals.iter().chain(notes).cloned());
+        findings.extend(of_class_alone(&proxy.spec, &user.key));
     }
+    if !users.is_empty() {
+        findings.extend(not_of_process(view, key, &proxy.spec));
+        // What backends come to may depend on what governs them all: it is asked here, where nothing else depends on it.
+        findings.extend(collectors::findings(view, key, &proxy.spec));
+    }
+    if users.is_empty() {
+        findings.push(Finding::plain(&PROXY_UNUSED, FieldPath::ROOT));
+    }
+    ancestors.extend(left_behind(view, key, &users));
+    let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
+    Outcome::new(key, status, &findings)
 }
 
 /// What has an effect only on all Gateways of a class together.

@@ -122,48 +122,38 @@ fn is_foreign(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
 }
 
 /// The status of a Gateway.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct GatewayOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for GatewayOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(gateway) = view.gateway(&self.key) else { return Outcome::default() };
-        let standing = view.get(&OurGateway { key: self.key.clone() });
-        let Some(standing) = standing.as_ref() else {
-            let message =
-                format!("GatewayClass {} does not exist or is not ours", gateway.spec.gateway_class_name);
-            let finding =
-                Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
-            return Outcome::new(&self.key, None, &[finding]);
-        };
-        let mut writer = Writer {
-            view,
-            key: &self.key,
-            conditions: Conditions::at(gateway.metadata.generation.unwrap_or(1)),
-            findings: Vec::new(),
-        };
-        writer.accepted(standing);
-        writer.programmed(standing);
-        writer.resolved();
-        writer.addresses_assigned();
-        writer.insecure(&gateway);
-        writer.unapplied();
-        writer.refused_by_engine();
-        writer.notes(&gateway);
-        let Writer { conditions, mut findings, .. } = writer;
-        findings.extend(listeners::findings(view, &self.key));
-        let status = GatewayStatus {
-            addresses: addresses(view, &self.key),
-            conditions: conditions.finish(),
-            listeners: listeners::statuses(view, &self.key, gateway.metadata.generation.unwrap_or(1)),
-            attached_listener_sets: Some(view.get(&Total(GoodSets { gateway: self.key.clone() })).sum),
-        };
-        Outcome::new(&self.key, Some(Status::Gateway(status)), &findings)
-    }
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(gateway) = view.gateway(key) else { return Outcome::default() };
+    let standing = view.get(&OurGateway { key: key.clone() });
+    let Some(standing) = standing.as_ref() else {
+        let message =
+            format!("GatewayClass {} does not exist or is not ours", gateway.spec.gateway_class_name);
+        let finding = Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
+        return Outcome::new(key, None, &[finding]);
+    };
+    let mut writer = Writer {
+        view,
+        key,
+        conditions: Conditions::at(gateway.metadata.generation.unwrap_or(1)),
+        findings: Vec::new(),
+    };
+    writer.accepted(standing);
+    writer.programmed(standing);
+    writer.resolved();
+    writer.addresses_assigned();
+    writer.insecure(&gateway);
+    writer.unapplied();
+    writer.refused_by_engine();
+    writer.notes(&gateway);
+    let Writer { conditions, mut findings, .. } = writer;
+    findings.extend(listeners::findings(view, key));
+    let status = GatewayStatus {
+        addresses: addresses(view, key),
+        conditions: conditions.finish(),
+        listeners: listeners::statuses(view, key, gateway.metadata.generation.unwrap_or(1)),
+        attached_listener_sets: Some(view.get(&Total(GoodSets { gateway: key.clone() })).sum),
+    };
+    Outcome::new(key, Some(Status::Gateway(status)), &findings)
 }
 
 /// One entry for each address at which clients reach the Gateway, or may once it is bound.

@@ -21,18 +21,16 @@ use crate::causes::{
 };
 use crate::finding::{Finding, messages};
 use crate::grpc_routes;
-use crate::memo::Query;
 use crate::origin::origin;
 use crate::view::View;
 
-/// What a rule of an HTTPRoute or GRPCRoute means.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RuleOf {
-    pub(crate) route: ObjectKey,
+/// A rule of an HTTPRoute or GRPCRoute.
+pub(crate) struct RuleOf<'a> {
+    pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Default)]
 pub(crate) struct RuleMeaning {
     /// The rule in the model; nothing if no match of it can be understood.
     pub(crate) rule: Option<Arc<Rule>>,
@@ -44,26 +42,22 @@ pub(crate) struct RuleMeaning {
     pub(crate) notes: Vec<Finding>,
 }
 
-impl Query for RuleOf {
-    type Value = RuleMeaning;
-
-    fn compute(&self, view: &View<'_>) -> RuleMeaning {
+impl RuleOf<'_> {
+    pub(crate) fn read(&self, view: &View<'_>) -> RuleMeaning {
         let path = FieldPath::of("spec").field("rules").index(self.index);
         let mut meaning = RuleMeaning::default();
         if self.route.kind == Kind::GrpcRoute {
-            let Some(route) = view.grpc_route(&self.route) else { return meaning };
+            let Some(route) = view.grpc_route(self.route) else { return meaning };
             let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
             let matches = meaning.read_matches(&rule.matches, &path, any_call, grpc_routes::read_match);
             return self.mean(view, &grpc_routes::as_http(rule), matches, meaning);
         }
-        let Some(route) = view.http_route(&self.route) else { return meaning };
+        let Some(route) = view.http_route(self.route) else { return meaning };
         let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
         let matches = meaning.read_matches(&rule.matches, &path, any_request, matches::read);
         self.mean(view, rule, matches, meaning)
     }
-}
 
-impl RuleOf {
     /// What a rule means that has these matches.
     fn mean(
         &self,
@@ -73,9 +67,9 @@ impl RuleOf {
         mut meaning: RuleMeaning,
     ) -> RuleMeaning {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let filters = Filters::read((view, &self.route), &rule.filters, Of::Rule, &path.field("filters"));
+        let filters = Filters::read((view, self.route), &rule.filters, Of::Rule, &path.field("filters"));
         meaning.invalid.extend_from_slice(&filters.invalid);
-        let reader = BackendReader { view, route: &self.route, path: path.field("backendRefs") };
+        let reader = BackendReader { view, route: self.route, path: path.field("backendRefs") };
         let backends = reader.read(&rule.backend_refs, &mut meaning);
         meaning.note(rule, &filters, &path);
         let prefix =
@@ -92,7 +86,7 @@ impl RuleOf {
         if !matches.is_empty() {
             let name = rule.name.as_ref().map(SectionName::shared);
             meaning.rule = Some(Arc::new(Rule {
-                id: RuleId { route: origin(&self.route), index: self.index, name },
+                id: RuleId { route: origin(self.route), index: self.index, name },
                 matches,
                 filters: filters.filters,
                 action,

@@ -33,40 +33,31 @@ impl Query for IsGood {
 }
 
 /// The status of a ListenerSet.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct SetOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for SetOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(set) = view.listener_set(&self.key) else { return Outcome::default() };
-        let generation = set.metadata.generation.unwrap_or(1);
-        let parent = FieldPath::of("spec").field("parentRef");
-        let mut findings = Vec::new();
-        let mut refuse = |cause: &'static Cause| {
-            findings.push(Finding::plain(cause, parent.clone()));
-            let mut conditions = Conditions::at(generation);
-            conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary);
-            conditions.no(condition::PROGRAMMED, cause.reason, cause.rule.summary);
-            conditions.finish()
-        };
-        let conditions = match &*view.get(&PlaceOf { set: self.key.clone() }) {
-            Place::Nowhere => {
-                let finding = Finding::plain(&SET_PARENT_UNKNOWN, parent);
-                return Outcome::new(&self.key, None, &[finding]);
-            }
-            Place::NotAllowed(_) => refuse(&SET_NOT_ALLOWED),
-            Place::ParentNotAccepted(_) => refuse(&SET_PARENT_NOT_ACCEPTED),
-            Place::Attached(gateway) => attached(view, &self.key, gateway, generation, &mut findings),
-        };
-        findings.extend(listeners::findings(view, &self.key));
-        let listeners = listeners::statuses(view, &self.key, generation);
-        let status = ListenerSetStatus { conditions, listeners };
-        Outcome::new(&self.key, Some(Status::ListenerSet(status)), &findings)
-    }
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(set) = view.listener_set(key) else { return Outcome::default() };
+    let generation = set.metadata.generation.unwrap_or(1);
+    let parent = FieldPath::of("spec").field("parentRef");
+    let mut findings = Vec::new();
+    let mut refuse = |cause: &'static Cause| {
+        findings.push(Finding::plain(cause, parent.clone()));
+        let mut conditions = Conditions::at(generation);
+        conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary);
+        conditions.no(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+        conditions.finish()
+    };
+    let conditions = match &*view.get(&PlaceOf { set: key.clone() }) {
+        Place::Nowhere => {
+            let finding = Finding::plain(&SET_PARENT_UNKNOWN, parent);
+            return Outcome::new(key, None, &[finding]);
+        }
+        Place::NotAllowed(_) => refuse(&SET_NOT_ALLOWED),
+        Place::ParentNotAccepted(_) => refuse(&SET_PARENT_NOT_ACCEPTED),
+        Place::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
+    };
+    findings.extend(listeners::findings(view, key));
+    let listeners = listeners::statuses(view, key, generation);
+    let status = ListenerSetStatus { conditions, listeners };
+    Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
 }
 
 /// Source: GEP-1713: one good entry makes the set accepted and programmed; the parent's troubles show on

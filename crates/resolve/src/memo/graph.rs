@@ -136,6 +136,10 @@ impl Graph {
         }
     }
 
+    pub(super) fn is_pinned(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| node.pinned)
+    }
+
     pub(super) fn pin(&mut self, id: NodeId) {
         if let Some(node) = self.node_mut(id) {
             node.pinned = true;

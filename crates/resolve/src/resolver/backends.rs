@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use portcullis_api::ObjectKey;
 use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model, SharedMap};
 
 #[derive(Default)]
 pub(super) struct Backends {
-    led: HashMap<ObjectKey, Arc<Vec<Arc<Cluster>>>, FixedState>,
     clusters: BTreeMap<ClusterKey, (Arc<Cluster>, usize)>,
     endpoints: HashMap<EndpointsKey, usize, FixedState>,
     turnover: Turnover,
@@ -27,17 +25,12 @@ pub(super) struct Turnover {
 }
 
 impl Backends {
-    /// Notes where a route, or what runs on the requests of an object's listeners, leads.
-    pub(super) fn lead(&mut self, object: &ObjectKey, clusters: Arc<Vec<Arc<Cluster>>>) {
-        for cluster in clusters.iter() {
+    /// Notes that an object leads to new clusters in the place of old ones.
+    pub(super) fn exchange(&mut self, old: &[Arc<Cluster>], new: &[Arc<Cluster>]) {
+        for cluster in new {
             self.enter(cluster);
         }
-        let old = if clusters.is_empty() {
-            self.led.remove(object)
-        } else {
-            self.led.insert(object.clone(), clusters)
-        };
-        for cluster in old.iter().flat_map(|old| old.iter()) {
+        for cluster in old {
             self.leave(&cluster.key);
         }
     }

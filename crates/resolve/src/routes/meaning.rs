@@ -103,6 +103,18 @@ impl Query for Meaning {
         meaning.unresolved.sort_by_key(|finding| rank(finding.cause.reason));
         Some(meaning)
     }
+
+    /// Engines tell by its allocation that a rule is the one that they have.
+    fn reuse(new: &mut Option<RouteMeaning>, old: &Option<RouteMeaning>) {
+        use ServedRoute::{Grpc, Http};
+        let (Some(new), Some(old)) = (new, old) else { return };
+        let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (&mut new.route, &old.route) else { return };
+        for rule in &mut Arc::make_mut(new).rules {
+            if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
+                *rule = Arc::clone(same);
+            }
+        }
+    }
 }
 
 /// What invalid rules come to, where each rule has these findings: all of them refuse the route, some are dropped.
@@ -131,20 +143,11 @@ fn rank(reason: &str) -> usize {
 }
 
 /// The clusters that a route leads to, where a listener takes it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RouteClusters {
-    pub(crate) route: ObjectKey,
-}
-
-impl Query for RouteClusters {
-    type Value = Vec<Arc<Cluster>>;
-
-    fn compute(&self, view: &View<'_>) -> Vec<Arc<Cluster>> {
-        let taken = view.get(&TakenBy { route: self.route.clone() });
-        let Some(taken) = taken.as_ref() else { return Vec::new() };
-        let mut clusters = taken.route.clusters();
-        clusters.sort();
-        clusters.dedup();
-        clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
-    }
+pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
+    let taken = view.get(&TakenBy { route: route.clone() });
+    let Some(taken) = taken.as_ref() else { return Box::default() };
+    let mut clusters = taken.route.clusters();
+    clusters.sort();
+    clusters.dedup();
+    clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
 }

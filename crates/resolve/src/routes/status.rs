@@ -7,52 +7,42 @@ use super::{Common, Meaning, RouteMeaning};
 use crate::attachment::{Attachment, Attachments};
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
-use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::refused_by_engine;
 use crate::view::View;
 
 /// The status of a route of a kind that is served: an entry for each of its parents that is ours.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RouteOutcome {
-    pub(crate) key: ObjectKey,
-}
-
-impl Query for RouteOutcome {
-    type Value = Outcome;
-
-    fn compute(&self, view: &View<'_>) -> Outcome {
-        let Some(route) = Common::read(view, &self.key) else { return Outcome::default() };
-        let meaning = view.get(&Meaning { route: self.key.clone() });
-        let Some(meaning) = meaning.as_ref() else { return Outcome::default() };
-        let attachments = view.get(&Attachments { route: self.key.clone() });
-        let generation = route.metadata.generation.unwrap_or(1);
-        let mut findings = Vec::new();
-        let refused = refused_by_engine::findings(view, &self.key);
-        let mut parents = Vec::with_capacity(attachments.len());
-        let references = FieldPath::of("spec").field("parentRefs");
-        for (index, reference) in route.parent_refs.iter().enumerate() {
-            let path = references.index(index);
-            let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
-                let message =
-                    format!("parent {} {} does not exist or is not ours", reference.kind, reference.name);
-                findings.push(Finding::new(&ROUTE_PARENT_UNKNOWN, path, message));
-                continue;
-            };
-            if let Err(cause) = attachment.listeners {
-                findings.push(Finding::plain(cause, path));
-            }
-            parents.push(RouteParentStatus {
-                parent_ref: reference.clone(),
-                controller_name: attachment.controller.clone(),
-                conditions: conditions(generation, attachment, meaning, &refused),
-            });
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(route) = Common::read(view, key) else { return Outcome::default() };
+    let meaning = view.get(&Meaning { route: key.clone() });
+    let Some(meaning) = meaning.as_ref() else { return Outcome::default() };
+    let attachments = view.get(&Attachments { route: key.clone() });
+    let generation = route.metadata.generation.unwrap_or(1);
+    let mut findings = Vec::new();
+    let refused = refused_by_engine::findings(view, key);
+    let mut parents = Vec::with_capacity(attachments.len());
+    let references = FieldPath::of("spec").field("parentRefs");
+    for (index, reference) in route.parent_refs.iter().enumerate() {
+        let path = references.index(index);
+        let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
+            let message =
+                format!("parent {} {} does not exist or is not ours", reference.kind, reference.name);
+            findings.push(Finding::new(&ROUTE_PARENT_UNKNOWN, path, message));
+            continue;
+        };
+        if let Err(cause) = attachment.listeners {
+            findings.push(Finding::plain(cause, path));
         }
-        findings.extend(notes(&route));
-        findings.extend(refused);
-        findings.extend(meaning.findings.iter().cloned());
-        Outcome::new(&self.key, Some(Status::Route(RouteStatus { parents })), &findings)
+        parents.push(RouteParentStatus {
+            parent_ref: reference.clone(),
+            controller_name: attachment.controller.clone(),
+            conditions: conditions(generation, attachment, meaning, &refused),
+        });
     }
+    findings.extend(notes(&route));
+    findings.extend(refused);
+    findings.extend(meaning.findings.iter().cloned());
+    Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
 
 fn conditions(
