@@ -132,13 +132,11 @@ pub(crate) struct Memo {
     graph: RefCell<Graph>,
     /// What the queries that are running now have read, the innermost last.
     reads: RefCell<Vec<Reads>>,
-    frames: Cell<u64>,
     runs: Cell<u64>,
 }
 
 struct Reads {
     reader: NodeId,
-    frame: u64,
     nodes: Vec<NodeId>,
 }
 
@@ -212,9 +210,7 @@ impl Memo {
     }
 
     fn note(&self, node: NodeId) {
-        if let Some(reads) = self.reads.borrow_mut().last_mut()
-            && self.graph.borrow_mut().mark_read(node, reads.frame)
-        {
+        if let Some(reads) = self.reads.borrow_mut().last_mut() {
             reads.nodes.push(node);
         }
     }
@@ -239,7 +235,7 @@ impl Memo {
         let (value, reads) = self.reading(node, || query.run(view, old.as_ref()));
         let mut graph = self.graph.borrow_mut();
         graph.finish(node, value);
-        graph.replace_reads(node, reads);
+        graph.replace_reads(node, &reads);
     }
 
     /// Answers a query from its old answer, where that can be done.
@@ -255,12 +251,14 @@ impl Memo {
         true
     }
 
-    /// What a run of a query comes to, and what it has read.
+    /// What a run of a query comes to, and what it has read: sorted, and each once.
     fn reading<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
-        self.frames.set(self.frames.get() + 1);
-        self.reads.borrow_mut().push(Reads { reader, frame: self.frames.get(), nodes: Vec::new() });
+        self.reads.borrow_mut().push(Reads { reader, nodes: Vec::new() });
         let value = run();
-        (value, self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes))
+        let mut nodes = self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes);
+        nodes.sort_unstable();
+        nodes.dedup();
+        (value, nodes)
     }
 }
 

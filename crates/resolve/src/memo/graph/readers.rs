@@ -5,8 +5,8 @@ use hashbrown::HashSet;
 
 use super::NodeId;
 
-/// As many as fit beside the pointer to more.
-const FEW: usize = 5;
+/// As many as take no more room than the pointer to more.
+const FEW: usize = 3;
 
 /// A set of nodes.
 pub(super) enum Readers {

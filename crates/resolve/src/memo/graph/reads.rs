@@ -2,26 +2,24 @@
 
 use std::mem;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashSet;
+use smallvec::SmallVec;
 
-use super::{Graph, NodeId};
+use super::{Graph, Node, NodeId};
 
 impl Graph {
-    /// A query has read these and nothing else.
-    pub(crate) fn replace_reads(&mut self, id: NodeId, reads: Vec<NodeId>) {
-        let Some(node) = self.node_mut(id) else { return };
-        if !node.revises && *node.reads == *reads {
+    /// A query has read these, which are sorted, and nothing else.
+    pub(crate) fn replace_reads(&mut self, id: NodeId, reads: &[NodeId]) {
+        let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) else { return };
+        if *asked.reads == *reads && !asked.query.revises() {
             return;
         }
-        let kept: HashSet<NodeId, FixedState> = reads.iter().copied().collect();
-        let old = mem::replace(&mut node.reads, reads.into_iter().collect());
-        for read in &kept {
+        let old = mem::replace(&mut asked.reads, SmallVec::from_slice(reads));
+        for read in reads {
             if let Some(read) = self.node_mut(*read) {
                 read.readers.insert(id);
             }
         }
-        for read in old.into_iter().filter(|read| !kept.contains(read)) {
+        for read in old.into_iter().filter(|read| reads.binary_search(read).is_err()) {
             self.leave(id, read);
         }
     }
@@ -29,7 +27,8 @@ impl Graph {
     /// A query has read these too. What it has forgotten is cleared away when its list is full.
     pub(crate) fn add_reads(&mut self, id: NodeId, mut more: Vec<NodeId>) {
         more.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
-        let Some(mut reads) = self.node_mut(id).map(|node| mem::take(&mut node.reads)) else { return };
+        let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) else { return };
+        let mut reads = mem::take(&mut asked.reads);
         if reads.len() + more.len() > reads.capacity() {
             reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(id)));
             reads.sort_unstable();
@@ -37,8 +36,8 @@ impl Graph {
             reads.reserve(reads.len() + more.len());
         }
         reads.extend(more);
-        if let Some(node) = self.node_mut(id) {
-            node.reads = reads;
+        if let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) {
+            asked.reads = reads;
         }
     }
 

@@ -100,7 +100,9 @@ impl Graph {
         }
         let mut wave = vec![id];
         while let Some(below) = wave.pop() {
-            let Some((pinned, dam)) = self.node(below).map(|node| (node.pinned, node.dam)) else { continue };
+            let Some((pinned, dam)) = self.node(below).map(|node| (node.pinned, node.dam())) else {
+                continue;
+            };
             self.waves.pinned.extend(pinned.then_some(below));
             if let Some(dam) = dam {
                 self.waves.dams.insert((dam, below));
