@@ -39,6 +39,7 @@ impl Query for EndpointsOf {
         // Ready sorts before draining, so that an address in both states is ready.
         endpoints.sort();
         endpoints.dedup_by(|later, earlier| later.address == earlier.address);
+        endpoints.shrink_to_fit();
         Arc::new(Endpoints { key: self.key.clone(), endpoints })
     }
 }

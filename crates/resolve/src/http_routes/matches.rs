@@ -43,9 +43,9 @@ pub(super) fn read(source: &HttpRouteMatch, path: &FieldPath) -> Result<Match, V
 fn read_path(path: &HttpPathMatch) -> Result<PathMatch, String> {
     match &path.match_type {
         PathMatchType::Exact => Ok(PathMatch::Exact(Arc::clone(&path.value))),
-        PathMatchType::PathPrefix => {
-            Ok(PathMatch::Prefix(path.value.strip_suffix('/').unwrap_or(&path.value).into()))
-        }
+        PathMatchType::PathPrefix => Ok(PathMatch::Prefix(
+            path.value.strip_suffix('/').map_or_else(|| Arc::clone(&path.value), Arc::from),
+        )),
         PathMatchType::RegularExpression => pattern(&path.value).map(PathMatch::Regex),
         PathMatchType::Other(other) => Err(format!("path match type {other} is not supported")),
     }

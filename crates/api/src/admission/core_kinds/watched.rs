@@ -146,4 +146,9 @@ impl<'de> SeqAccess<'de> for Items<'de, '_> {
         self.findings.path.pop();
         Ok(Some(read))
     }
+
+    /// Without it a list of one port or endpoint has room for four, for as long as its object lives.
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.items.len())
+    }
 }
