@@ -40,6 +40,10 @@ impl ChangeSet {
 
     /// Adds what a later change set names.
     pub fn merge(&mut self, later: Self) {
+        if self.is_empty() {
+            *self = later; // that of a start names everything, and a copy would be made when memory is at its peak
+            return;
+        }
         self.objects.extend(later.objects);
         self.buckets.extend(later.buckets);
         self.moved.extend(later.moved);

@@ -236,10 +236,10 @@ impl Store {
             };
             if !same {
                 for bucket in self.index.replace(&key, old.as_ref(), new) {
-                    if let By::Parent(parent) = &bucket.by {
+                    // The first copy of a parent's key does for all its children.
+                    if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
                         set.moved.insert((parent.clone(), key.clone()));
                     }
-                    set.buckets.insert(bucket);
                 }
                 set.objects.insert(key);
             }
