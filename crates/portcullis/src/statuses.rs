@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, Unit};
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus};
+use portcullis_cluster::Packed;
 use portcullis_resolve::Status;
 use serde_json::Value;
 
@@ -38,7 +39,8 @@ const PARTS: [(&str, &str); 3] =
 /// The latest status of each object.
 #[derive(Debug, Default)]
 pub(crate) struct Statuses {
-    latest: BTreeMap<ObjectKey, Value>,
+    /// They may be thousands: a listener without a hostname overlaps with every ListenerSet of its port.
+    latest: BTreeMap<ObjectKey, Packed>,
     /// What conditions were that are `Unknown` now, by object, part and type.
     definite: BTreeMap<(ObjectKey, String, String), String>,
 }
@@ -71,7 +73,7 @@ impl Statuses {
             self.definite.retain(|(known, ..), _| known != object);
             return Vec::new();
         };
-        let before = self.latest.get(object).unwrap_or(&Value::Null);
+        let before = &self.latest.get(object).map_or(Value::Null, Packed::value);
         let mut flips = Vec::new();
         let mut settle = |part: String, before: Option<&Value>, after: &mut Value| {
             settle(before, after, now, |condition, known| flips.push(flip(object, &part, condition, known)));
@@ -84,7 +86,7 @@ impl Statuses {
                 settle(part_name(entry.get(name)), known, entry);
             }
         }
-        self.latest.insert(object.clone(), status);
+        self.latest.insert(object.clone(), Packed::new(&status));
         flips.iter_mut().for_each(|flip| self.see_through_unknown(flip));
         flips
     }
@@ -122,7 +124,7 @@ impl Statuses {
     /// All of them, by kind, namespace and name.
     pub(crate) fn items(&self) -> Vec<Item> {
         let items = self.latest.iter();
-        items.map(|(object, status)| Item { object: object.clone(), status: status.clone() }).collect()
+        items.map(|(object, status)| Item { object: object.clone(), status: status.value() }).collect()
     }
 }
 
