@@ -17,6 +17,8 @@ mod rivals;
 mod served;
 mod state;
 mod status;
+#[cfg(test)]
+mod tests;
 mod withheld;
 
 pub use claim::Protocol;

@@ -77,10 +77,10 @@ impl Query for Decisions {
 /// The listeners of a port that lost: those of Gateways, or those of ListenerSets, which are judged after all
 /// Gateways' own. Only losers are named, so that a listener more or less disturbs nobody else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Losses {
-    leader: ObjectKey,
-    port: u16,
-    sets: bool,
+pub(super) struct Losses {
+    pub(super) leader: ObjectKey,
+    pub(super) port: u16,
+    pub(super) sets: bool,
 }
 
 type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;

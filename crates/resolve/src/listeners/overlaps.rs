@@ -73,7 +73,7 @@ impl Query for TlsNamesOf {
 
 /// Something of the hostnames of a port, and of the names in its certificates.
 #[derive(Clone, Default, PartialEq, Eq)]
-struct Both<T> {
+pub(super) struct Both<T> {
     hostnames: T,
     certificates: T,
 }
@@ -119,9 +119,9 @@ impl Tally for AllNames {
 
 /// The names at which listeners of a port overlap. One more listener under a wildcard that is crowded disturbs nobody.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Overlaps {
-    leader: ObjectKey,
-    port: u16,
+pub(super) struct Overlaps {
+    pub(super) leader: ObjectKey,
+    pub(super) port: u16,
 }
 
 impl Query for Overlaps {

@@ -33,6 +33,21 @@ fn claimant(bid: &Arc<Bid>) -> Claimant {
     Claimant { owner: bid.rank.seniority.key.clone(), gateway: 0, entries: bid.entries.clone() }
 }
 
+/// Copying them for each that comes would be a square. A copy shows in how often a bid is held.
+#[test]
+fn a_claim_to_a_hostname_does_not_copy_the_others() {
+    let claim = Claim { port: 443, protocol: Protocol::Https, hostname: HostPattern::parse("h") };
+    let entry = Candidate { name: "web".into(), claim, refused: false };
+    let all: Vec<_> = (0..1000).map(|number| bid(number, vec![entry.clone()])).collect();
+    let holders = || all.iter().map(Arc::strong_count).sum::<usize>();
+    let mut bids = Bids::default();
+    all.iter().for_each(|bid| bids.count(bid, &entry, true));
+    let (before, mut next) = (holders(), bids.clone());
+    next.count(&bid(1000, vec![entry.clone()]), &entry, true);
+    assert_eq!(holders(), before);
+    assert_eq!((bids.rivals(&[]).len(), next.rivals(&[]).len()), (1000, 1001));
+}
+
 proptest! {
     /// Also after a ListenerSet has gone.
     #[test]

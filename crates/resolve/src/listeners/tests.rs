@@ -1,0 +1,42 @@
+use portcullis_api::{Kind, ObjectKey, admit};
+use portcullis_store::{Change, Store};
+use serde_json::{Value, json};
+
+use super::decisions::Losses;
+use super::overlaps::Overlaps;
+use crate::engine::Engine;
+use crate::gateways::GroupOf;
+use crate::memo::{Memo, Query};
+use crate::view::View;
+
+fn put(kind: Kind, name: &str, spec: &Value) -> Change {
+    let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": {"name": name}, "spec": spec});
+    Change::Put(admit(object).object.unwrap())
+}
+
+/// How many queries run for one about a Gateway, once it is known that `a` leads its group and `b` follows.
+fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
+    let class = json!({"controllerName": "portcullis.dev/gateway-controller"});
+    let spec =
+        json!({"gatewayClassName": "c", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]});
+    let (mut store, engine, memo) = (Store::new(), Engine::native_from_files(), Memo::default());
+    store.apply([
+        put(Kind::GatewayClass, "c", &class),
+        put(Kind::Gateway, "a", &spec),
+        put(Kind::Gateway, "b", &spec),
+    ]);
+    let (view, gateway) = (View::new(&store, &engine, &memo), ObjectKey::new(Kind::Gateway, "default", name));
+    assert_eq!(view.get(&GroupOf { gateway: gateway.clone() }).members.len(), 2);
+    let before = memo.runs();
+    view.get(&query(gateway));
+    memo.runs() - before
+}
+
+/// When Gateways merge, the dams of each are asked once more. If each looked at the whole group, that would be a square.
+#[test]
+fn the_dams_of_a_gateway_that_does_not_lead_ask_nothing_about_its_group() {
+    let losses = |leader| Losses { leader, port: 80, sets: true };
+    let overlaps = |leader| Overlaps { leader, port: 80 };
+    assert!(runs("a", losses) > 1 && runs("a", overlaps) > 1);
+    assert_eq!((runs("b", losses), runs("b", overlaps)), (1, 1));
+}
