@@ -1,6 +1,7 @@
 //! Which routes attach to which listeners.
 
 mod attached;
+mod reach;
 
 use std::sync::Arc;
 
@@ -15,9 +16,10 @@ use crate::listeners::{DeclaredListeners, parent_of};
 use crate::memo::Query;
 use crate::namespaces::Allowed;
 use crate::origin::namespace_or;
-use crate::routes::{Common, Meaning, ServedRoute};
+use crate::routes::Common;
 use crate::view::View;
 pub(crate) use attached::{ListenerRoutes, RouteCount};
+pub(crate) use reach::{Reach, ReachOf};
 
 /// What routes see of a Gateway or ListenerSet. Nothing if it is absent, of another kind or not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -139,36 +141,4 @@ fn narrow(
         return Err(&ROUTE_NO_MATCHING_HOSTNAME);
     }
     Ok(taking.iter().map(|point| Arc::clone(&point.name)).collect())
-}
-
-/// An accepted route, and the listeners that take it, each once.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct TakenBy {
-    pub(crate) route: ObjectKey,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Taken {
-    pub(crate) route: ServedRoute,
-    /// By the object that has the listener, and its name there.
-    listeners: Vec<(ObjectKey, Arc<str>)>,
-}
-
-impl Query for TakenBy {
-    type Value = Option<Taken>;
-
-    fn compute(&self, view: &View<'_>) -> Option<Taken> {
-        let meaning = view.get(&Meaning { route: self.route.clone() });
-        let meaning = meaning.as_ref().as_ref().filter(|meaning| meaning.refusal.is_none())?;
-        let mut listeners: Vec<(ObjectKey, Arc<str>)> = Vec::with_capacity(1);
-        for attachment in view.get(&Attachments { route: self.route.clone() }).iter() {
-            for listener in attachment.listeners.iter().flatten() {
-                let listener = (attachment.parent.clone(), Arc::clone(listener));
-                if !listeners.contains(&listener) {
-                    listeners.push(listener);
-                }
-            }
-        }
-        (!listeners.is_empty()).then(|| Taken { route: meaning.route.clone(), listeners })
-    }
 }

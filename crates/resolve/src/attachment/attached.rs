@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
 
-use super::{Taken, TakenBy};
+use super::{Reach, ReachOf};
 use crate::engine::Engine;
 use crate::memo::Query;
 use crate::routes::ServedRoute;
@@ -51,18 +51,18 @@ struct RoutesOf {
 }
 
 impl Tally for RoutesOf {
-    type Part = TakenBy;
+    type Part = ReachOf;
     type Sum = BTreeMap<Arc<str>, Attached>;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.parent)
     }
 
-    fn part(route: ObjectKey) -> TakenBy {
-        TakenBy { route }
+    fn part(route: ObjectKey) -> ReachOf {
+        ReachOf { route }
     }
 
-    fn object(part: &TakenBy) -> &ObjectKey {
+    fn object(part: &ReachOf) -> &ObjectKey {
         &part.route
     }
 
@@ -70,14 +70,14 @@ impl Tally for RoutesOf {
         engine.capabilities.route_kinds.iter().copied().collect()
     }
 
-    fn exchange(&self, sum: &mut Self::Sum, old: Option<&Option<Taken>>, new: Option<&Option<Taken>>) {
-        let [old, new] = [old, new].map(|taken| taken.and_then(Option::as_ref));
-        for (taken, has) in [(old, false), (new, true)] {
-            let Some(Taken { route, listeners }) = taken else { continue };
-            for listener in listeners.iter().filter(|(parent, _)| *parent == self.parent) {
-                if has || !new.is_some_and(|new| new.listeners.contains(listener)) {
-                    sum.entry(Arc::clone(&listener.1)).or_default().set(route, has);
-                }
+    fn exchange(&self, sum: &mut Self::Sum, old: Option<&Reach>, new: Option<&Reach>) {
+        let stays = |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+        for (reach, has) in [(old, false), (new, true)] {
+            let Some((reach, route)) = reach.zip(reach.and_then(Reach::served)) else {
+                continue;
+            };
+            for name in reach.listeners(&self.parent).filter(|name| has || !stays(*name)) {
+                sum.entry(Arc::clone(name)).or_default().set(route, has);
             }
         }
         sum.retain(|_, attached| attached.len() > 0);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Cluster, ClusterKey, L4Route, Route};
 
-use crate::attachment::TakenBy;
+use crate::attachment::ReachOf;
 use crate::backends::ClusterOf;
 use crate::causes::Cause;
 use crate::finding::{Finding, messages};
@@ -104,10 +104,13 @@ impl Query for Meaning {
         Some(meaning)
     }
 
-    /// Engines tell by its allocation that a rule is the one that they have.
+    /// Engines tell by its allocation that a route or rule is the one that they have.
     fn reuse(new: &mut Option<RouteMeaning>, old: &Option<RouteMeaning>) {
         use ServedRoute::{Grpc, Http};
         let (Some(new), Some(old)) = (new, old) else { return };
+        if new.route == old.route {
+            return new.route.clone_from(&old.route);
+        }
         let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (&mut new.route, &old.route) else { return };
         for rule in &mut Arc::make_mut(new).rules {
             if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
@@ -144,9 +147,9 @@ fn rank(reason: &str) -> usize {
 
 /// The clusters that a route leads to, where a listener takes it.
 pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
-    let taken = view.get(&TakenBy { route: route.clone() });
-    let Some(taken) = taken.as_ref() else { return Box::default() };
-    let mut clusters = taken.route.clusters();
+    let reach = view.get(&ReachOf { route: route.clone() });
+    let Some(served) = reach.served() else { return Box::default() };
+    let mut clusters = served.clusters();
     clusters.sort();
     clusters.dedup();
     clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()

@@ -3,8 +3,8 @@
 use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};
 
-use super::{Common, Meaning, RouteMeaning};
-use crate::attachment::{Attachment, Attachments};
+use super::{Common, RouteMeaning};
+use crate::attachment::{Attachment, Reach, ReachOf};
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
 use crate::outcome::{Outcome, Status};
@@ -14,9 +14,9 @@ use crate::view::View;
 /// The status of a route of a kind that is served: an entry for each of its parents that is ours.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(route) = Common::read(view, key) else { return Outcome::default() };
-    let meaning = view.get(&Meaning { route: key.clone() });
+    let reach = view.get(&ReachOf { route: key.clone() });
+    let Reach { meaning, attachments } = &*reach;
     let Some(meaning) = meaning.as_ref() else { return Outcome::default() };
-    let attachments = view.get(&Attachments { route: key.clone() });
     let generation = route.metadata.generation.unwrap_or(1);
     let mut findings = Vec::new();
     let refused = refused_by_engine::findings(view, key);

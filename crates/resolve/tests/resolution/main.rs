@@ -30,6 +30,8 @@ mod reached;
 #[cfg(test)]
 mod served;
 #[cfg(test)]
+mod sharing;
+#[cfg(test)]
 mod tuned;
 #[cfg(test)]
 mod universe;

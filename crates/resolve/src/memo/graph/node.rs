@@ -1,4 +1,4 @@
-//! An input or a query, with its edges. There are five for a route, so a usual one allocates nothing for these.
+//! An input or a query, with its edges. There are four for a route, so a usual one allocates nothing for these.
 
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;

@@ -1,0 +1,53 @@
+//! What is equal is one allocation: engines go by that, and memory depends on it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::Kind;
+use portcullis_resolve::{Engine, Resolver};
+use portcullis_store::{Change, Store};
+use serde_json::{Value, json};
+
+use crate::given;
+
+fn beginning() -> (Store, Resolver) {
+    let mut store = Store::new();
+    store.apply(given::defaults());
+    store.apply(put(
+        &json!({"Gateway": "gw", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]}),
+    ));
+    let resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
+    (store, resolver)
+}
+
+fn put(object: &Value) -> Vec<Change> {
+    given::objects(object).unwrap().into_iter().map(Change::Put).collect()
+}
+
+#[test]
+fn a_rule_stays_itself_when_its_neighbour_is_edited() {
+    let (mut store, mut resolver) = beginning();
+    let [old, new] = ["/old", "/new"].map(|edited| {
+        let rules = [edited, "/same"].map(|path| json!({"matches": [{"path": {"value": path}}]}));
+        let changes =
+            store.apply(put(&json!({"HTTPRoute": "r", "parentRefs": [{"name": "gw"}], "rules": rules})));
+        resolver.update(&store, &changes);
+        let port = resolver.resolved().model.ports.values().next().unwrap();
+        port.listeners.first().unwrap().routes.first().unwrap().rules.clone()
+    });
+    assert_ne!(old[0], new[0]);
+    assert!(Arc::ptr_eq(&old[1], &new[1]));
+}
+
+#[test]
+fn routes_that_come_together_share_equal_statuses() {
+    const PARENTS: usize = 30;
+    let (mut store, mut resolver) = beginning();
+    let changes = store.apply((0..4 * PARENTS).flat_map(|number| {
+        let section = format!("s{}", number % PARENTS);
+        put(&json!({"HTTPRoute": format!("{section}-{number}"), "parentRefs": [{"name": "gw", "sectionName": section}]}))
+    }));
+    resolver.update(&store, &changes);
+    let of_routes = resolver.resolved().statuses.iter().filter(|(key, _)| key.kind == Kind::HttpRoute);
+    assert_eq!(of_routes.map(|(_, status)| Arc::as_ptr(status)).collect::<BTreeSet<_>>().len(), PARENTS);
+}
