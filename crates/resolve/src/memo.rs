@@ -171,8 +171,7 @@ impl Memo {
 
     /// The query of a node, if it is of this type and still pinned.
     pub(crate) fn pinned<Q: Query>(&self, node: NodeId) -> Option<Q> {
-        let graph = self.graph.borrow();
-        graph.query(node).filter(|_| graph.is_pinned(node))?.as_any().downcast_ref().cloned()
+        self.graph.borrow().pinned(node)?.as_any().downcast_ref().cloned()
     }
 
     /// Undoes [`Memo::pin`].

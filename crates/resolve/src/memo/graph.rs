@@ -82,8 +82,8 @@ impl Graph {
         Some(Arc::clone(&self.node(id)?.asked()?.query))
     }
 
-    pub(super) fn is_pinned(&self, id: NodeId) -> bool {
-        self.node(id).is_some_and(|node| node.pinned)
+    pub(super) fn pinned(&self, id: NodeId) -> Option<&dyn Erased> {
+        Some(&*self.node(id).filter(|node| node.pinned)?.asked()?.query)
     }
 
     pub(super) fn pin(&mut self, id: NodeId) {
