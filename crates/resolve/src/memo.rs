@@ -32,6 +32,11 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Answers from the view alone.
     fn compute(&self, view: &View<'_>) -> Self::Value;
 
+    /// Lets a new answer keep the allocations of the old one's parts, where they are equal.
+    fn reuse(new: &mut Self::Value, old: &Self::Value) {
+        let _ = (new, old);
+    }
+
     /// Whether waves stop at it until its answer is known to be another.
     fn dam(&self) -> Option<Dam> {
         None
@@ -79,7 +84,7 @@ type Value = Arc<dyn Any + Send + Sync>;
 
 /// A query whose type is forgotten.
 trait Erased: Debug + Send + Sync {
-    fn run(&self, view: &View<'_>) -> Value;
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
     fn revises(&self) -> bool;
     fn as_dam(&self) -> Option<Dam>;
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
@@ -88,8 +93,12 @@ trait Erased: Debug + Send + Sync {
 }
 
 impl<Q: Query> Erased for Q {
-    fn run(&self, view: &View<'_>) -> Value {
-        Arc::new(self.compute(view))
+    fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value {
+        let mut new = self.compute(view);
+        if let Some(old) = old.and_then(|old| old.downcast_ref()) {
+            Q::reuse(&mut new, old);
+        }
+        Arc::new(new)
     }
 
     fn as_dam(&self) -> Option<Dam> {
@@ -123,13 +132,11 @@ pub(crate) struct Memo {
     graph: RefCell<Graph>,
     /// What the queries that are running now have read, the innermost last.
     reads: RefCell<Vec<Reads>>,
-    frames: Cell<u64>,
     runs: Cell<u64>,
 }
 
 struct Reads {
     reader: NodeId,
-    frame: u64,
     nodes: Vec<NodeId>,
 }
 
@@ -160,6 +167,11 @@ impl Memo {
         let node = graph.query_node(query);
         graph.pin(node);
         node
+    }
+
+    /// The query of a node, if it is of this type and still pinned.
+    pub(crate) fn pinned<Q: Query>(&self, node: NodeId) -> Option<Q> {
+        self.graph.borrow().pinned(node)?.as_any().downcast_ref().cloned()
     }
 
     /// Undoes [`Memo::pin`].
@@ -197,9 +209,7 @@ impl Memo {
     }
 
     fn note(&self, node: NodeId) {
-        if let Some(reads) = self.reads.borrow_mut().last_mut()
-            && self.graph.borrow_mut().mark_read(node, reads.frame)
-        {
+        if let Some(reads) = self.reads.borrow_mut().last_mut() {
             reads.nodes.push(node);
         }
     }
@@ -220,10 +230,11 @@ impl Memo {
         if revises && self.revise(view, node, &query) {
             return;
         }
-        let (value, reads) = self.reading(node, || query.run(view));
+        let old = self.graph.borrow().value(node);
+        let (value, reads) = self.reading(node, || query.run(view, old.as_ref()));
         let mut graph = self.graph.borrow_mut();
         graph.finish(node, value);
-        graph.replace_reads(node, reads);
+        graph.replace_reads(node, &reads);
     }
 
     /// Answers a query from its old answer, where that can be done.
@@ -239,12 +250,14 @@ impl Memo {
         true
     }
 
-    /// What a run of a query comes to, and what it has read.
+    /// What a run of a query comes to, and what it has read: sorted, and each once.
     fn reading<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
-        self.frames.set(self.frames.get() + 1);
-        self.reads.borrow_mut().push(Reads { reader, frame: self.frames.get(), nodes: Vec::new() });
+        self.reads.borrow_mut().push(Reads { reader, nodes: Vec::new() });
         let value = run();
-        (value, self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes))
+        let mut nodes = self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes);
+        nodes.sort_unstable();
+        nodes.dedup();
+        (value, nodes)
     }
 }
 
