@@ -220,7 +220,7 @@ impl Session {
     fn step(&mut self, now: Instant) -> Step {
         for &(changes, awaited) in stages::of(self.types.engine()) {
             for &(kind, part) in changes {
-                if let Some(response) = self.send(kind, part) {
+                if let Some(response) = self.send(kind, part, now) {
                     return Step::Send(Box::new(response));
                 }
             }
@@ -236,14 +236,16 @@ impl Session {
         Step::Done
     }
 
-    fn send(&mut self, kind: ResourceType, part: Part) -> Option<DeltaDiscoveryResponse> {
+    fn send(&mut self, kind: ResourceType, part: Part, now: Instant) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
         let (newest, target) = (&self.newest, &self.target);
         let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target));
         self.note_dropped(kind); // it may have turned out that an Envoy has what is wanted of it
         let batch = batch?;
         self.nonce = nonce;
-        if !kind.is_endpoints() {
+        if kind.is_endpoints() {
+            self.types.of(kind).acquit_at(now + limits::HOLD); // no round waits for them, so none gives them up
+        } else {
             self.hold = None; // who moves on is waited for anew
         }
         for reference in batch.resources.iter().flat_map(|resource| references(kind, resource)) {

@@ -2,6 +2,7 @@
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::subscription::Nonce;
 
@@ -14,6 +15,8 @@ pub(crate) struct Suspects {
     names: HashSet<Arc<str>>,
     /// The response in which a group is on trial.
     trial: Option<Nonce>,
+    /// When that ends without a verdict.
+    until: Option<Instant>,
 }
 
 impl Suspects {
@@ -61,8 +64,17 @@ impl Suspects {
         }
     }
 
+    /// Sets an end to the trial, if there is one that has none.
+    pub(crate) fn limit(&mut self, until: Instant) {
+        self.until = self.trial.and(self.until.or(Some(until)));
+    }
+
+    pub(crate) fn until(&self) -> Option<Instant> {
+        self.until
+    }
+
     /// Ends the trial.
     pub(crate) fn acquit(&mut self) {
-        self.trial = None;
+        (self.trial, self.until) = (None, None);
     }
 }

@@ -34,6 +34,11 @@ impl Subscription {
         self.suspects.acquit();
     }
 
+    /// The same at a later time, unless a verdict has come by then.
+    pub(crate) fn acquit_at(&mut self, at: Instant) {
+        self.suspects.limit(at);
+    }
+
     /// Takes the acknowledgement of a response; returns what the Envoy has now.
     pub(crate) fn acknowledge(&mut self, nonce: Nonce) -> Vec<Arc<Resource>> {
         self.suspects.answered(nonce);
@@ -159,9 +164,14 @@ impl Subscription {
 
     fn quarantine(&mut self, refusal: &Refusal, now: Instant) {
         let name = &refusal.resource.name;
-        let told = self.told.get(name);
+        // What was good once is not sent again and again when it is refused now.
+        let is_refused = |good: &Resource| good.version == refusal.resource.version;
+        let taken = self.told.get_mut(name).and_then(|told| {
+            told.good.take_if(|good| is_refused(good));
+            told.good.clone()
+        });
         let before = self.quarantined.get(name).and_then(|quarantine| quarantine.good.clone());
-        let good = told.and_then(|told| told.good.clone()).or(before);
+        let good = taken.or(before.filter(|good| !is_refused(good)));
         let retry = (refusal.reason == RefusalReason::CannotBind).then(|| now + limits::BIND_RETRY);
         let version = Arc::clone(&refusal.resource.version);
         self.quarantined.insert(Arc::clone(name), Quarantine { version, good, retry });
@@ -169,6 +179,9 @@ impl Subscription {
 
     /// Lets go of what is to be tried again by now.
     pub(crate) fn retry(&mut self, now: Instant) {
+        if self.suspects.until().is_some_and(|until| until <= now) {
+            self.acquit();
+        }
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
             let stays = quarantine.retry.is_none_or(|at| at > now);
@@ -181,6 +194,6 @@ impl Subscription {
 
     /// When something is to be tried again.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
-        self.quarantined.values().filter_map(|quarantine| quarantine.retry).min()
+        self.quarantined.values().filter_map(|quarantine| quarantine.retry).chain(self.suspects.until()).min()
     }
 }

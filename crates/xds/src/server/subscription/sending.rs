@@ -7,7 +7,8 @@ use super::{Batch, Found, Nonce, Part, Subscription, Told};
 use crate::limits;
 use crate::resource::Resource;
 
-/// The version of what an Envoy may have or not, because it was sent something later before it answered.
+/// The version of what an Envoy may have or not, because it asked for it again, or was sent something later before it
+/// answered.
 const UNKNOWN: &str = "";
 
 /// What is to be done about a name.
@@ -53,20 +54,19 @@ impl Subscription {
 
     /// Puts what is due under a name into the batch; false if it has to wait.
     fn put(&mut self, name: &Arc<str>, part: Part, find: impl Fn(&str) -> Found, batch: &mut Batch) -> bool {
+        let found = find(name);
+        if matches!(found, Found::Absent) {
+            self.quarantined.remove(name);
+            self.tables.remove(name);
+        }
         if !self.wildcard && !self.names.contains(name) {
             self.told.remove(name);
             self.asked.remove(name);
             return true;
         }
-        let found = find(name);
         let found = match found {
             Found::Is(resource) => Found::Is(self.form(name, resource)),
-            Found::Absent => {
-                self.quarantined.remove(name);
-                self.tables.remove(name);
-                Found::Absent
-            }
-            Found::Later => Found::Later,
+            Found::Absent | Found::Later => found,
         };
         match self.due(name, found) {
             Due::Nothing => {}
@@ -75,7 +75,12 @@ impl Subscription {
             Due::Remove if part != Part::Additions => batch.removed.push(Arc::clone(name)),
             Due::Later | Due::Send(_) | Due::SayAbsent | Due::Remove => return false,
         }
-        self.asked.remove(name);
+        // It may have forgotten, and this response may be refused, or have nothing for it.
+        if self.asked.remove(name)
+            && let Some(Told { has: Some(has), .. }) = self.told.get_mut(name)
+        {
+            *has = UNKNOWN.into();
+        }
         true
     }
 

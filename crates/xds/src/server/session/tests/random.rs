@@ -80,6 +80,36 @@ fn act(client: &mut Client, action: Action, world: &mut World) {
     }
 }
 
+#[test]
+fn what_is_asked_for_again_arrives_though_its_response_is_refused_for_another() {
+    let kind = ResourceType::Secret;
+    let (mut client, mut world) = (Client::of(Engine::Envoy, poisoned(&NAMES)), World::new());
+    for action in [
+        Action::Subscribe(kind, "a"),
+        Action::Subscribe(kind, "b"),
+        Action::Publish([((kind, "a"), 0)].into()),
+        Action::Receive,
+        Action::Process(Manner::Named),
+        Action::Publish([((kind, "a"), 0), ((kind, "b"), POISON)].into()),
+        Action::Reconnect,
+        Action::Subscribe(kind, "a"),
+    ] {
+        act(&mut client, action, &mut world);
+    }
+    client.finish(Manner::Named);
+    assert_eq!(client.version(kind, "a"), Some(&*version(kind, "a", 0)));
+}
+
+#[test]
+fn a_client_that_acknowledges_nothing_gets_all_endpoints_but_those_it_refuses() {
+    let kind = ResourceType::NativeEndpoints;
+    let mut client = Client::of(Engine::Native, poisoned(&NAMES));
+    let world = NAMES.map(|name| ((kind, name), if name == "e" { POISON } else { 0 }));
+    act(&mut client, Action::Publish(world.into()), &mut World::new());
+    client.finish(Manner::Silent);
+    assert_eq!(NAMES.map(|name| client.version(kind, name).is_some()), [true, true, true, true, false]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
