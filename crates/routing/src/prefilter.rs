@@ -59,7 +59,7 @@ pub(crate) fn first_bytes(text: &[u8]) -> u64 {
 }
 
 fn contains(path: &[u8], literal: &[u8]) -> bool {
-    literal.is_empty() || path.windows(literal.len()).any(|window| window == literal)
+    literal.is_empty() || memchr::memmem::find(path, literal).is_some()
 }
 
 /// The longest literal that stands on its own in the pattern, not in an alternative or repetition.

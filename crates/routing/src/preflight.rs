@@ -25,10 +25,27 @@ impl<'h> Preflight<'h> {
         let method = std::str::from_utf8(first("access-control-request-method")?).ok()?;
         Some(Preflight { method, headers: first("access-control-request-headers").unwrap_or_default() })
     }
+}
 
-    /// Whether the request to come will have a header of this name, in whatever case.
-    pub(crate) fn promises(&self, name: &str) -> bool {
-        let names = self.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
-        names.into_iter().any(|promised| promised.eq_ignore_ascii_case(name.as_bytes()))
+/// The names of the headers that a request to come will have. Sorted once: a client chooses how many they are, and every match
+/// of a path may ask.
+#[derive(Debug, Default)]
+pub(crate) struct Promised<'h>(Vec<&'h [u8]>);
+
+impl<'h> Promised<'h> {
+    pub(crate) fn by(preflight: Preflight<'h>) -> Promised<'h> {
+        let names = preflight.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
+        let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
+        names.sort_unstable_by(|one, two| lower(one).cmp(lower(two)));
+        Promised(names)
     }
+
+    /// Whether a name is among them, in whatever case.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.binary_search_by(|one| lower(one).cmp(lower(name.as_bytes()))).is_ok()
+    }
+}
+
+fn lower(name: &[u8]) -> impl Iterator<Item = u8> {
+    name.iter().map(u8::to_ascii_lowercase)
 }

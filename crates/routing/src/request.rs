@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use portcullis_model::{HeaderName, HeaderValue};
 
-use crate::Preflight;
+use crate::preflight::{Preflight, Promised};
 use crate::query::Parameters;
 
 /// Where a request's headers are.
@@ -42,8 +42,8 @@ pub struct Request<'r, H: ?Sized> {
     pub method: &'r str,
     /// The headers.
     pub headers: &'r H,
-    /// What announces the request: headers that it promises count as met, for their values are not known yet.
-    announced: Option<Preflight<'r>>,
+    /// Headers that a preflight request promises count as met, for their values are not known yet.
+    promised: Promised<'r>,
     query: &'r str,
     parameters: OnceCell<Parameters<'r>>,
 }
@@ -52,13 +52,21 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
     /// A request by its canonical host and path, its raw query (without `?`; empty if it has none) and the rest.
     #[must_use]
     pub fn new(host: &'r str, path: &'r str, query: &'r str, method: &'r str, headers: &'r H) -> Self {
-        Request { host, path, method, headers, announced: None, query, parameters: OnceCell::new() }
+        Request {
+            host,
+            path,
+            method,
+            headers,
+            promised: Promised::default(),
+            query,
+            parameters: OnceCell::new(),
+        }
     }
 
     /// The request that this one, a preflight request, announces.
     #[must_use]
     pub fn announced(self, preflight: Preflight<'r>) -> Self {
-        Request { method: preflight.method, announced: Some(preflight), ..self }
+        Request { method: preflight.method, promised: Promised::by(preflight), ..self }
     }
 
     /// Whether it is a gRPC call.
@@ -68,7 +76,7 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
 
     /// Whether a header of this name is promised.
     pub(crate) fn promises(&self, name: &str) -> bool {
-        self.announced.is_some_and(|preflight| preflight.promises(name))
+        self.promised.has(name)
     }
 
     /// The value of the first query parameter of a name, decoded as predicates see it.

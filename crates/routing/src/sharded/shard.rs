@@ -54,10 +54,14 @@ impl<V: Keyed + Clone> Shard<V> {
         let slots = Arc::make_mut(&mut self.slots);
         let (_, removed) = slots.get_mut(at)?.take()?;
         self.len -= 1;
-        // Those behind it may have passed its slot on the way to theirs.
+        // Those behind it move up if they have passed the gap on the way to their slots.
+        let (mut gap, mask) = (at, slots.len() - 1);
         for behind in probes(at + 1, slots.len()) {
-            let Some(held) = slots.get_mut(behind).and_then(Option::take) else { break };
-            place(slots, held);
+            let Some(Some((hash, _))) = slots.get(behind) else { break };
+            if behind.wrapping_sub(*hash as usize) & mask >= behind.wrapping_sub(gap) & mask {
+                slots.swap(gap, behind);
+                gap = behind;
+            }
         }
         Some(removed)
     }

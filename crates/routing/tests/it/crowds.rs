@@ -104,7 +104,7 @@ fn a_tenant_is_found_without_trying_the_others() {
 #[test]
 fn a_header_that_a_preflight_request_promises_may_have_any_value() {
     let table = thousand(|number| prefix("/").header(&format!("x-{}", number / 500), &number.to_string()));
-    let (headers, preflight) = (Counting::default(), Preflight { method: "GET", headers: b"X-1" });
+    let (headers, preflight) = (Counting::default(), Preflight { method: "GET", headers: b"Z,,X-1 , a,b,c" });
     assert_eq!(
         winner(&table, &Request::new("a.test", "/", "", "OPTIONS", &headers).announced(preflight)),
         Some("r0500")
