@@ -59,6 +59,11 @@ impl Dns {
         }
     }
 
+    /// Forgets the answers that would not even serve in an outage.
+    pub(crate) fn sweep(&self, now: Instant) {
+        self.answers.borrow_mut().retain(|_, answer| now < answer.valid_until + STALE);
+    }
+
     async fn ask(&self, name: &str) -> Option<Answer> {
         let resolver = self.resolver.get_or_init(|| {
             let built = TokioResolver::builder_tokio().and_then(ResolverBuilder::build);
@@ -173,7 +178,10 @@ mod tests {
         server.code.store(NAME_ERROR, Ordering::SeqCst);
         let valid_until = dns.answers.borrow()["a.test"].valid_until;
         tokio::time::sleep_until(valid_until.into()).await;
+        dns.sweep(valid_until);
         assert_eq!(ends_in(&dns.resolve("a.test").await), [1]);
         assert!(dns.resolve("b.test").await.is_empty());
+        dns.sweep(valid_until + STALE);
+        assert!(dns.answers.borrow().is_empty(), "but not for ever");
     }
 }

@@ -55,8 +55,10 @@ pub(crate) struct Link {
     used: Cell<bool>,
     /// The endpoint's settings have come, as they do before all else.
     settled: Cell<bool>,
-    /// When something came from the endpoint, or a stream ended.
+    /// When something came from the endpoint. A stream that we give up is no sign of life.
     heard: Cell<Instant>,
+    /// When a stream ended.
+    left: Cell<Instant>,
 }
 
 /// A place for one request on a connection.
@@ -153,6 +155,7 @@ impl Links {
             used: Cell::new(false),
             settled: Cell::new(settled),
             heard: Cell::new(Instant::now()),
+            left: Cell::new(Instant::now()),
         });
         tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&link), *settings, timer));
         let place = link.place();
@@ -186,7 +189,7 @@ impl Link {
     }
 
     fn is_idle_for(&self, time: Duration) -> bool {
-        self.streams.get() == 0 && self.heard.get().elapsed() >= time
+        self.streams.get() == 0 && self.left.get().elapsed() >= time
     }
 
     /// For how long the endpoint, which owes answers, has said nothing.
@@ -231,7 +234,7 @@ impl Place {
 impl Drop for Place {
     fn drop(&mut self) {
         self.link.streams.set(self.link.streams.get().saturating_sub(1));
-        self.link.heard.set(Instant::now());
+        self.link.left.set(Instant::now());
     }
 }
 

@@ -343,6 +343,7 @@ impl Pools {
 
     /// Closes connections that waited too long and forgets backends that nobody asks for.
     pub(crate) fn sweep(&self) {
+        self.dns.sweep(Instant::now());
         self.endpoints.borrow_mut().retain(|_, endpoint| {
             let Some(endpoint) = endpoint.upgrade() else { return false };
             let mut idle = endpoint.idle.borrow_mut();

@@ -448,6 +448,24 @@ fn an_endpoint_that_died_silently_is_found_by_a_ping() {
 }
 
 #[test]
+fn requests_that_time_out_do_not_keep_a_dead_endpoint_from_being_found() {
+    let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
+    let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c").timeouts(Some(50), None));
+    let gateway = gateway.backend("web-h2c", &[listener.local_addr().unwrap()]);
+    let running = Running::limited(&gateway, |limits| {
+        limits.upstream_h2_ping = Duration::from_millis(200);
+        limits.upstream_h2_ping_timeout = Duration::from_millis(20);
+    });
+    listener.set_nonblocking(true).unwrap();
+    let mut connections = Vec::new();
+    eventually(|| {
+        running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+        connections.extend(listener.accept());
+        (connections.len() == 2).then_some(())
+    });
+}
+
+#[test]
 fn idle_connections_are_closed() {
     let ended = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let told = Arc::clone(&ended);
