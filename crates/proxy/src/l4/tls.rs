@@ -59,7 +59,7 @@ pub(crate) async fn serve(
     let Named { listener, server_name } = named;
     let client = connection.client.address;
     let mut record = SessionRecord::new(Session::Tls, client, Arc::clone(&listener.listener));
-    let ended = forward(&connection, config, stream, input, &listener, server_name.as_deref(), &mut record);
+    let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
     record.reason = Box::pin(ended).await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;
     record.end(&connection.worker);
@@ -70,12 +70,12 @@ async fn forward(
     config: Rc<Version>,
     stream: TcpStream,
     mut input: InBuf,
-    listener: &L4Listener,
+    listener: Arc<L4Listener>,
     server_name: Option<&str>,
     record: &mut SessionRecord,
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
-    let cluster = choice::backend(listener, server_name, worker, record)?;
+    let cluster = choice::backend(&listener, server_name, worker, record)?;
     let mut stream = match listener.listener.protocol {
         ListenerProtocol::TlsPassthrough(_) => Stream::Clear(stream),
         _ => {
@@ -86,7 +86,7 @@ async fn forward(
             Stream::Tls(established.stream)
         }
     };
-    drop(config); // a connection holds a configuration only while it looks at it
+    drop((config, listener)); // a connection holds a configuration only while it looks at it
     let endpoint = choice::connect(worker, &cluster, timer, record).await?;
     Ok(pass(connection, &mut stream, input, endpoint, record).await)
 }

@@ -339,3 +339,18 @@ fn options_of_a_listener_that_ends_tls_hold() {
     assert!(connect(running.address(), "a.test", authority.client(&["other"])).is_err());
     assert!(connect(running.address(), "a.test", authority.client_for(&rustls::version::TLS12)).is_err());
 }
+
+#[test]
+fn a_connection_does_not_hold_the_table_that_routed_it() {
+    let (authority, backend) = (Authority::new(), plain_backend("a"));
+    let gateway = |routes| {
+        Gateway::new().below("", terminate(&authority, &["a.test"], routes)).backend("a", &[backend.address])
+    };
+    let (own, other) = (ended("a", &["a.test"], "a"), ended("b", &["b.test"], "a"));
+    let mut running = Running::start(&gateway(vec![Arc::clone(&own), Arc::clone(&other)]));
+    let mut client = authority.connect(running.address(), "a.test").unwrap();
+    assert_eq!(said(&mut client, 1), "a");
+    running.apply(&gateway(vec![own]).model());
+    // Ours, and that of the listener which the connection's log line will name.
+    eventually(|| (Arc::strong_count(&other) == 2).then_some(()));
+}
