@@ -25,6 +25,9 @@ use crate::upstream::UpstreamStream;
 /// What stands for no idle timeout: the connection still has to be woken when the proxy drains.
 pub(super) const LONG: Duration = Duration::from_secs(100 * 24 * 3600);
 
+/// A body that leaves at once, in bytes. Of a larger one a client that says more after all would lose the rest to a reset.
+const SENT_AT_ONCE: u64 = 2048;
+
 /// Serves a connection to its end. With `or_http2` it may turn out to be one of HTTP/2.
 pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, or_http2: bool) {
     let mut http1 = Http1::new(&connection, stream, input);
@@ -55,7 +58,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         if !http1.ended() {
             return http1.cut();
         }
-        if is_last && http1.is_quiet() {
+        if is_last && record.sent <= SENT_AT_ONCE && http1.is_quiet() {
             return; // it has promised to say no more (RFC 9112 §9.6), so there is nothing to wait for
         }
         if !http1.persists() {

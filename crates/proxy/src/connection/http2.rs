@@ -243,7 +243,8 @@ impl Running {
                 self.timer.set(limits.drain_idle_timeout);
             }
             // It was told why, and does not take even that.
-            Waiting::Head(_) | Waiting::Leaving | Waiting::Streams => return Poll::Ready(()),
+            Waiting::Head(_) | Waiting::Leaving => return Poll::Ready(()),
+            Waiting::Streams => self.timer.set(LONG),
         }
         cx.waker().wake_by_ref();
         Poll::Pending

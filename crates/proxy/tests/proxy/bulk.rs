@@ -70,6 +70,18 @@ fn a_slow_client_gets_the_whole_answer_to_its_last_request_also_if_more_came_wit
     }
 }
 
+#[test]
+fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_answer() {
+    let backend = source();
+    let running = Running::start(&Gateway::to(backend.address));
+    let mut client = Client::over(narrow(running.address()));
+    client.send("GET /16000 HTTP/1.1\r\nhost: a.test\r\nconnection: close\r\n\r\n");
+    let is_sent = |line: &str| line.starts_with("portcullis_requests_total") && line.ends_with(" 1");
+    eventually(|| running.metrics().lines().any(is_sent).then_some(()));
+    client.send("\r\n");
+    assert!(client.answer().body == text(16_000));
+}
+
 /// TLS takes records for which the socket has no room, and holds them until it is asked again.
 #[test]
 fn a_slow_client_gets_its_whole_answer_over_tls() {
