@@ -74,10 +74,12 @@ pub(super) fn idle() -> Scenario {
     Scenario {
         name: "idle",
         about: "10,000 connections that have had one answer, and have to take another request afterwards. Counted is by how much the\n\
-                proxy's resident memory grows: neither what the kernel holds, nor what nginx sets aside at its start.",
+                proxy's resident memory grows: neither what the kernel holds, nor what nginx sets aside at its start.\n\n\
+                Over HTTP/2 we stay above nginx. The `h2` crate keeps buffers for reading, writing and HPACK as long as a connection\n\
+                lives, and rustls one for records: a resident page each, 16 KB in all, and no option releases them.",
         cases: vec![
             held("HTTP/1.1", HTTP1).at_most(Connection, 10.0).quick(),
-            held("HTTP/1.1 over TLS", HTTPS).at_most_times(Connection, 1.0, NGINX),
+            held("HTTP/1.1 over TLS", HTTPS).at_most(Connection, 13.0).at_most_times(Connection, 1.0, NGINX),
             held("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most_times(Connection, 1.0, NGINX),
         ],
     }
