@@ -9,6 +9,7 @@ use portcullis_store::Store;
 use crate::listeners::ListenerClusters;
 use crate::memo::Query;
 use crate::outcome::Outcome;
+use crate::status_size;
 use crate::view::View;
 use crate::{backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, refused, routes};
 
@@ -63,10 +64,12 @@ impl Query for VerdictOn {
 
     fn compute(&self, view: &View<'_>) -> Verdict {
         let key = &self.key;
-        match self.form {
+        let mut verdict = match self.form {
             Form::Read => Verdict { outcome: outcome(view, key), clusters: clusters(view, key) },
             Form::Refused => Verdict { outcome: refused::outcome(view, key), clusters: Box::default() },
-        }
+        };
+        verdict.outcome.status.iter_mut().for_each(status_size::truncate);
+        verdict
     }
 }
 
