@@ -1,6 +1,7 @@
 //! What is bound and what is spoken there: Listeners with a filter chain for each server name.
 
 mod chains;
+mod connection_auth;
 mod filters;
 mod http;
 mod l4;

@@ -38,7 +38,11 @@ pub(super) fn of(
     for one in moves {
         filters = moved(filters, one);
     }
-    filters.into_iter().map(|(_, filter)| filter).chain([router(listeners, upstreams)]).collect()
+    filters
+        .into_iter()
+        .map(|(_, filter)| filter)
+        .chain([super::connection_auth::filter(), router(listeners, upstreams)])
+        .collect()
 }
 
 /// Filters after a move, which has an effect if both kinds are there.
