@@ -23,6 +23,7 @@ const FORBIDDEN: KnownSet = KnownSet::of(&[
     Known::KeepAlive,
     Known::Location,
     Known::MaxForwards,
+    Known::ProxyAuthorization,
     Known::ProxyConnection,
     Known::SetCookie,
     Known::Te,
@@ -38,7 +39,7 @@ const FORBIDDEN: KnownSet = KnownSet::of(&[
 ]);
 
 /// Other fields that may not be trailers, for the same reasons.
-const FORBIDDEN_NAMES: [&[u8]; 11] = [
+const FORBIDDEN_NAMES: [&[u8]; 10] = [
     b"content-range",
     b"if-match",
     b"if-modified-since",
@@ -46,7 +47,6 @@ const FORBIDDEN_NAMES: [&[u8]; 11] = [
     b"if-range",
     b"if-unmodified-since",
     b"proxy-authenticate",
-    b"proxy-authorization",
     b"range",
     b"vary",
     b"www-authenticate",

@@ -22,7 +22,7 @@ impl Completions {
     pub(crate) fn run(&self) -> Result<Outcome, Failure> {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Cli::command(), "portcullis", &mut script);
-        output::print(&String::from_utf8_lossy(&script))?;
+        output::print_verbatim(&String::from_utf8_lossy(&script))?;
         Ok(Outcome::Clean)
     }
 }

@@ -2,6 +2,9 @@
 
 use std::process::ExitCode;
 
+use portcullis_proxy::escape;
+
+use crate::logs;
 use crate::render::Paint;
 
 /// How a command ends where nothing prevented it from doing its work.
@@ -53,20 +56,22 @@ fn without_numbers(text: &str) -> String {
     parts.fold(first, |text, part| text + part.split_once(')').map_or("", |(_, rest)| rest))
 }
 
-/// The exit code of the process; a failure is printed to standard error.
+/// The exit code of the process; a failure is printed to standard error, and the log is flushed.
 pub(crate) fn code(result: Result<Outcome, Failure>) -> ExitCode {
-    match result {
+    let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,
         Ok(Outcome::Refused) => ExitCode::from(REFUSED),
         Err(failure) => {
             let paint = Paint::stderr();
-            eprintln!("{}: {}", paint.error("error"), failure.message);
+            logs::print_error(&format!("{}: {}\n", paint.error("error"), escape::line(&failure.message)));
             if let Some(hint) = &failure.hint {
-                eprintln!("  {}: {hint}", paint.hint("hint"));
+                logs::print_error(&format!("  {}: {}\n", paint.hint("hint"), escape::line(hint)));
             }
             ExitCode::from(failure.code)
         }
-    }
+    };
+    logs::flush();
+    code
 }
 
 #[cfg(test)]

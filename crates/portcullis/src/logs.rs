@@ -1,10 +1,18 @@
 //! Portcullis's own log, on standard error.
 
+mod streams;
+
 use clap::{Args, ValueEnum};
+use portcullis_proxy::escape;
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::FormatFields;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
+use self::streams::EventWriter;
+pub(crate) use self::streams::{flush, print, print_error};
 use crate::exit::Failure;
 use crate::render::Paint;
 
@@ -41,12 +49,39 @@ impl LogOptions {
         })?;
         let (filter, level) = reload::Layer::new(filter);
         let log = Registry::default().with(filter);
-        let lines = fmt::layer().with_writer(std::io::stderr).with_target(false);
+        streams::start().map_err(|error| Failure::new(format!("cannot start the log: {error}")))?;
+        let lines = fmt::layer().with_target(false);
         match self.log_format {
-            LogFormat::Text => log.with(lines.with_ansi(Paint::stderr() != Paint::PLAIN)).init(),
-            LogFormat::Json => log.with(lines.json().flatten_event(true)).init(),
+            LogFormat::Text => {
+                let lines = lines.with_writer(|| EventWriter::Text).fmt_fields(EscapedFields);
+                log.with(lines.with_ansi(Paint::stderr() != Paint::PLAIN)).init();
+            }
+            LogFormat::Json => {
+                log.with(lines.with_writer(|| EventWriter::Json).json().flatten_event(true)).init();
+            }
         }
         Ok(Level(self.log.is_none().then_some(level)))
+    }
+
+    /// Writes lines for people to standard error: as they are, or as events where the log is JSON.
+    pub(crate) fn announce(&self, text: impl FnOnce(Paint) -> String) {
+        match self.log_format {
+            LogFormat::Text => print_error(&text(Paint::stderr())),
+            LogFormat::Json => {
+                text(Paint::PLAIN).lines().for_each(|line| tracing::info!("{}", line.trim_start()));
+            }
+        }
+    }
+}
+
+/// The message and fields of an event as text, in one line whatever they hold.
+struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escape::line(&text))
     }
 }
 

@@ -1,10 +1,15 @@
-//! Standard output, whose reader may go away.
+//! Standard output and error, whose readers may go away. No control character from a manifest leaves through here.
 
 use std::io::{ErrorKind, Write};
 
 use clap::ValueEnum;
+use portcullis_proxy::escape;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use serde_saphyr::DoubleQuoted;
 
 use crate::exit::Failure;
+use crate::render::Paint;
 
 /// For whom something is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -13,8 +18,18 @@ pub(crate) enum Output {
     Json,
 }
 
-/// Writes to standard output. A reader that has enough (`| head`) is no failure.
+/// Writes lines of text to standard output. Their renderer has to escape line breaks within values.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    print_verbatim(&Paint::stdout().sanitize(text))
+}
+
+/// Writes lines of text to standard error, as far as it takes them.
+pub(crate) fn print_error(text: &str) {
+    let _ = std::io::stderr().write_all(Paint::stderr().sanitize(text).as_bytes()); // there is nowhere to report it
+}
+
+/// Writes to standard output what is escaped already, or all our own. A reader that has enough (`| head`) is no failure.
+pub(crate) fn print_verbatim(text: &str) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -25,16 +40,70 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 }
 
 /// Writes a value as indented JSON and a line end.
-pub(crate) fn print_json(value: &serde_json::Value) -> Result<(), Failure> {
-    print(&format!("{value:#}\n"))
+pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
+    print_verbatim(&escape::json(&format!("{value:#}\n")))
 }
 
 /// Writes a value as YAML.
-pub(crate) fn print_yaml(value: &serde_json::Value) -> Result<(), Failure> {
-    print(&yaml(value)?)
+pub(crate) fn print_yaml(value: &Value) -> Result<(), Failure> {
+    print_verbatim(&yaml(value)?)
 }
 
 /// A value as YAML, which YAML 1.1 reads alike.
-pub(crate) fn yaml(value: &serde_json::Value) -> Result<String, Failure> {
-    serde_saphyr::to_string(value).map_err(|error| Failure::new(format!("cannot write YAML: {error}")))
+pub(crate) fn yaml(value: &Value) -> Result<String, Failure> {
+    if has_control_in_key(value) {
+        // The serializer cannot be made to quote a key; JSON is YAML too.
+        return Ok(escape::json(&format!("{value:#}\n")).into_owned());
+    }
+    let text = serde_saphyr::to_string(&Yaml(value));
+    let text = text.map_err(|error| Failure::new(format!("cannot write YAML: {error}")))?;
+    Ok(escape::json(&text).into_owned())
+}
+
+/// A value whose strings are in double quotes where they have control characters: YAML has escapes nowhere else.
+struct Yaml<'v>(&'v Value);
+
+impl Serialize for Yaml<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::String(text) if needs_escapes(text) => DoubleQuoted(text.as_str()).serialize(serializer),
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Yaml)),
+            Value::Object(fields) => {
+                serializer.collect_map(fields.iter().map(|(key, value)| (key, Yaml(value))))
+            }
+            other => other.serialize(serializer),
+        }
+    }
+}
+
+/// Line breaks alone need none, for a block scalar is indented.
+fn needs_escapes(text: &str) -> bool {
+    text.contains(|char| char != '\n' && escape::is_control(char))
+}
+
+fn has_control_in_key(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_control_in_key),
+        Value::Object(fields) => {
+            fields.iter().any(|(key, value)| needs_escapes(key) || has_control_in_key(value))
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn yaml_has_control_characters_as_escapes_in_keys_and_values() {
+        let value = json!({"a": ["\u{1b}[31m\nb", "c\u{202e}", "\u{9b}"], "lines": "one\ntwo\n"});
+        assert_eq!(
+            yaml(&value).unwrap(),
+            "a:\n- \"\\e[31m\\nb\"\n- \"c\\u202e\"\n- \"\\x9B\"\nlines: |\n  one\n  two\n"
+        );
+        assert_eq!(yaml(&json!({"a\u{202e}": 1})).unwrap(), "{\n  \"a\\u202e\": 1\n}\n");
+    }
 }

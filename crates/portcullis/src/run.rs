@@ -23,13 +23,13 @@ use crate::address::default_addresses;
 use crate::control::{Control, DataPlane, StandIns};
 use crate::data_plane;
 use crate::exit::{Failure, Outcome};
-use crate::logs::Level;
+use crate::logs::{self, Level};
 use crate::output;
 use crate::render::{Paint, diagnostics_text, tally};
 use crate::service_manager;
 use crate::signals::{self, Signals, Told};
 use crate::takeover::{self, Predecessor, Succession};
-use announce::announcement;
+use announce::{announcement, logs_to_stdout};
 use files::Files;
 pub(crate) use options::Run;
 use serving::{has_routes, samples};
@@ -130,7 +130,13 @@ impl Run {
         self.warn_of_ports(control);
         let (model, is_bound) = (control.model(), |address| control.is_bound(address));
         let (samples, has_routes) = (samples(&model, offset, is_bound), has_routes(&model, is_bound));
-        output::print(&announcement(samples, has_routes, control.stand_ins(), admin, Paint::stdout()))
+        let text = |paint| announcement(samples, has_routes, control.stand_ins(), admin, paint);
+        if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&model) {
+            self.logs.announce(text);
+            return Ok(());
+        }
+        logs::print(&text(Paint::stdout()))
+            .map_err(|error| Failure::new(format!("cannot start a thread: {error}")))
     }
 
     /// The listening sockets that this process is given, and the process that it takes over from.
@@ -185,6 +191,12 @@ async fn succeeded(succession: Option<&Succession>, proxy: &Arc<ProxyHandle>) {
 fn refuse(diagnostics: &[Diagnostic]) -> Result<Outcome, Failure> {
     let is_wrong = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
     let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_wrong).cloned().collect();
-    eprintln!("{}{}: nothing is served", diagnostics_text(&wrong, Paint::stderr()), tally(&wrong));
+    // Not queued, so that a slow reader gets all of it. No signal is handled yet, so SIGTERM ends the wait.
+    logs::flush();
+    output::print_error(&format!(
+        "{}{}: nothing is served\n",
+        diagnostics_text(&wrong, Paint::stderr()),
+        tally(&wrong)
+    ));
     Ok(Outcome::Refused)
 }

@@ -51,7 +51,7 @@ impl Status {
         }
         // What was refused has no status: say so where it does not disturb a program.
         let refused: Vec<Diagnostic> = offline.refusals.into_iter().filter(Diagnostic::is_error).collect();
-        eprint!("{}", diagnostics_text(&refused, Paint::stderr()));
+        output::print_error(&diagnostics_text(&refused, Paint::stderr()));
         Ok(if refused.is_empty() { Outcome::Clean } else { Outcome::Refused })
     }
 }

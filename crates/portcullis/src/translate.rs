@@ -81,7 +81,7 @@ impl Translate {
             Format::Json => output::print_json(&json)?,
         }
         let refused: Vec<Diagnostic> = offline.refusals.into_iter().filter(Diagnostic::is_error).collect();
-        eprint!("{}", diagnostics_text(&refused, Paint::stderr()));
+        output::print_error(&diagnostics_text(&refused, Paint::stderr()));
         Ok(if refused.is_empty() { Outcome::Clean } else { Outcome::Refused })
     }
 }

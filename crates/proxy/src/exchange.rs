@@ -199,7 +199,8 @@ async fn attempt<D: Downstream>(
             Ok(Ended::Answered)
         }
         CompiledAction::Forward(shares) => {
-            let backend = shares.next(around.worker.index).ok_or(ProxyError::internal(Stage::Route))?;
+            let backend = shares.pinned(&around.client.pinned).or_else(|| shares.next(around.worker.index));
+            let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
             if !rule.mirrors.is_empty() && matches!(backend.target, CompiledTarget::Cluster(_)) {
                 mirror::begin(around, scratch, rule, routed.prefix_len);
             }

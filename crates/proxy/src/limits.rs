@@ -87,6 +87,8 @@ impl fmt::Display for Bytes {
 
 /// Heads from the smallest that common clients send to the largest that a buffer should have to hold.
 const HEADS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
+/// Log queues, which are never unbounded.
+const QUEUES: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 /// Flow-control windows, whose upper bound is RFC 9113's (2^31 - 1) in whole KiB.
 const WINDOWS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
@@ -254,6 +256,11 @@ limits! {
          5 s), so that requests are not sent into a connection that is being closed.";
     upstream_idle_connections: usize = 256, "upstream-idle-connections",
         "Pooled connections to one endpoint, a worker; more are closed after their request.";
+    pinned_connections: usize = 8, "pinned-connections",
+        "Idle backend connections that one client connection keeps because they carried NTLM or Negotiate credentials; \
+         beyond that the oldest is closed. More than the parallel requests of a browser.";
+    failure_log_interval: Duration = Duration::from_secs(30), "failure-log-interval",
+        "The least time between two log lines about failures of one backend for one reason; zero logs every failure.";
     upstream_requests: usize = 10_000, "upstream-requests",
         "Requests that wait for or talk to one backend at the same time, a worker; more are answered with 503. \
          Keeps one slow backend from taking every connection.";
@@ -292,6 +299,8 @@ limits! {
          request.";
     mirror_timeout: Duration = Duration::from_secs(15), "mirror-timeout",
         "Answering a copy, once it was taken. Nobody waits for the answer; bounds what a mirror that hangs holds.";
+    access_log_bytes: Bytes = Bytes(16 << 20), in QUEUES, "access-log-bytes",
+        "Lines that wait to be written to one access log; more are lost, and counted. About 16,000 lines of JSON.";
     telemetry_batches: usize = 64, "telemetry-batches",
         "Batches of log records, spans and metrics on their way to collectors, a worker, of about 256 KiB at most; more are \
          lost, and counted. Bounds what a slow collector holds.";

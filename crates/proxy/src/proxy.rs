@@ -16,7 +16,7 @@ use crate::listen::inherited::Inherited;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{Bequest, Estate};
 use crate::shared::{Phase, Shared};
-use crate::telemetry::{AccessLog, admin};
+use crate::telemetry::{AccessLog, LogWriter, Logs, admin};
 
 /// How often the end of the last connection is looked for while draining.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -75,8 +75,9 @@ impl Proxy {
         let admin = options.admin.map(|address| admin::bind(address, &mut inherited)).transpose()?;
         let local = admin.as_ref().map(admin::AdminSocket::local);
         options.admin = local;
-        let access_log = options.access_log.as_ref().map(AccessLog::open).transpose()?;
-        let shared = Arc::new(Shared::new(options, access_log));
+        let logs = Logs::new(&options.limits);
+        let access_log = options.access_log.as_ref().map(|log| AccessLog::open(log, &logs)).transpose()?;
+        let shared = Arc::new(Shared::new(options, access_log, logs));
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
         let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::handle).transpose()?);
@@ -175,7 +176,15 @@ impl ProxyHandle {
         std::thread::sleep(drain.delay);
         self.shared.advance(Phase::Draining);
         self.control.drain();
-        let deadline = Instant::now() + drain.timeout;
+        let clean = self.wait_for_connections(Instant::now() + drain.timeout);
+        let deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
+        self.shared.access_log.iter().for_each(|log| log.flush(deadline));
+        self.shared.logs.flush(deadline);
+        clean
+    }
+
+    /// True if the last connection has ended before the deadline.
+    fn wait_for_connections(&self, deadline: Instant) -> bool {
         loop {
             std::thread::sleep(DRAIN_POLL); // the workers take in first what has come before they were told
             if self.shared.open_connections() == 0 && self.shared.balance.is_empty() {

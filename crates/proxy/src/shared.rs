@@ -49,14 +49,14 @@ pub(crate) enum Phase {
 }
 
 impl Shared {
-    pub(crate) fn new(options: ProxyOptions, access_log: Option<AccessLog>) -> Shared {
+    pub(crate) fn new(options: ProxyOptions, access_log: Option<AccessLog>, logs: Logs) -> Shared {
         Shared {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             balance: Balance::new(options.workers),
             options,
             access_log,
-            logs: Logs::default(),
+            logs,
             taken: Taken::default(),
             scarcity: Scarcity::default(),
             config: ArcSwap::default(),

@@ -12,7 +12,8 @@ use portcullis_api::spelling::nearest;
 use portcullis_fleet::cluster::Ending;
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
 use portcullis_proxy::{
-    AccessLogFormat, AccessLogOptions, Clock, Drain, LimitError, Limits, ProxyOptions, default_workers,
+    AccessLogFormat, AccessLogOptions, Clock, Destination, Drain, LimitError, Limits, ProxyOptions,
+    default_workers,
 };
 use portcullis_xds::Settings;
 
@@ -62,6 +63,13 @@ pub(crate) struct DataPlaneOptions {
 }
 
 impl DataPlaneOptions {
+    /// Whether `--access-log` writes JSON to standard output, which must then hold nothing else.
+    pub(crate) fn logs_json_to_stdout(&self) -> bool {
+        self.access_log.as_ref().is_some_and(|log| {
+            log.format == AccessLogFormat::Json && Destination::of(log.path.as_deref()) == Destination::Stdout
+        })
+    }
+
     /// What the proxy is started with.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, Failure> {
         Ok(ProxyOptions {

@@ -3,7 +3,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use portcullis_proxy::{LimitValue, Limits};
+use portcullis_proxy::{LimitValue, Limits, LogWriter};
+use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
 
 pub(super) fn page() -> String {
     let mut page = String::from(
@@ -16,7 +17,24 @@ pub(super) fn page() -> String {
         let range = limit.range.map_or_else(String::new, |(least, most)| format!(" From {least} to {most}."));
         let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
     }
+    page.push_str(&output());
     page
+}
+
+/// The fixed limits of the log and of statuses.
+fn output() -> String {
+    let bytes = |bytes| value(LimitValue::Bytes(bytes));
+    format!(
+        "\n## The log and statuses\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
+         | {} | Lines that wait to be written to the process's log; more are lost, and counted. |\n\
+         | {} | The wait for queued lines at shutdown: once for the access logs, once for the log. |\n\
+         | {} | A condition's message, as in the Kubernetes API. A longer one ends in `... (truncated)`. |\n\
+         | {} | All messages of one object's status, so that the object fits into etcd. The longest are truncated first. |\n",
+        bytes(LogWriter::PROCESS_LOG_BYTES),
+        value(LimitValue::Time(LogWriter::FLUSH_TIMEOUT)),
+        bytes(MAX_MESSAGE_BYTES),
+        bytes(MAX_STATUS_MESSAGE_BYTES),
+    )
 }
 
 fn value(value: LimitValue) -> String {

@@ -76,7 +76,9 @@ impl Explain {
                 running.iter().for_each(|report| running::heed(report, "TCP", answer.endpoints()));
                 self.print(&answer, |paint| text(&answer, paint))?;
                 if !self.granted.is_empty() && answer.listener_filters.is_empty() {
-                    eprintln!("note: the request meets no filter of a listener, so --granted has no effect");
+                    output::print_error(
+                        "note: the request meets no filter of a listener, so --granted has no effect\n",
+                    );
                 }
             }
             Asked::Connection(question) => {
@@ -88,7 +90,7 @@ impl Explain {
         }
         // What was refused has no part in the answer: say so where it does not disturb a program.
         let refused: Vec<Diagnostic> = offline.refusals.into_iter().filter(Diagnostic::is_error).collect();
-        eprint!("{}", diagnostics_text(&refused, Paint::stderr()));
+        output::print_error(&diagnostics_text(&refused, Paint::stderr()));
         Ok(if refused.is_empty() { Outcome::Clean } else { Outcome::Refused })
     }
 

@@ -1,11 +1,15 @@
 //! An answer as a person reads it.
 
+use std::fmt::{Display, Write};
+
+use portcullis_proxy::escape;
+
 use super::answer::{
     Answer, BackendView, Change, CorsView, EndpointView, FilterView, HeadersView, ListenerView, Nearer,
     Object, Outcome, RetryView, Rival, RuleView, Tls,
 };
 use super::candidates::{Candidate, CandidateVerdict, MatchView};
-use crate::render::Paint;
+use crate::render::{Paint, Painted};
 
 /// Width of the column of labels.
 const LABEL: usize = 10;
@@ -13,7 +17,7 @@ const LABEL: usize = 10;
 /// An answer in lines of text.
 pub(super) fn text(answer: &Answer, paint: Paint) -> String {
     let mut page = Page::new(paint);
-    page.line(&paint.strong(request(answer)).to_string());
+    page.title(&request(answer));
     let said = outcome(answer);
     let said = match answer.outcome {
         Outcome::Redirect => paint.good(said),
@@ -21,7 +25,7 @@ pub(super) fn text(answer: &Answer, paint: Paint) -> String {
         Outcome::Forward | Outcome::Respond => paint.warning(said),
         Outcome::Reject => paint.error(said),
     };
-    page.row("answer", &said.to_string());
+    page.painted_row("answer", &said);
     if let Some(handshake) = &answer.tls {
         tls(handshake, &mut page);
     }
@@ -53,14 +57,16 @@ impl Page {
         Page { text: String::new(), paint }
     }
 
-    pub(super) fn line(&mut self, text: &str) {
-        self.text.push_str(text);
-        self.text.push('\n');
+    pub(super) fn title(&mut self, text: &str) {
+        let _ = writeln!(self.text, "{}", self.paint.strong(text));
     }
 
     pub(super) fn row(&mut self, label: &str, text: &str) {
-        let label = self.paint.faint(label);
-        self.line(&format!("{label:<LABEL$} {text}"));
+        let _ = writeln!(self.text, "{:<LABEL$} {}", self.paint.faint(label), escape::line(text));
+    }
+
+    pub(super) fn painted_row(&mut self, label: &str, text: &Painted<impl Display>) {
+        let _ = writeln!(self.text, "{:<LABEL$} {text}", self.paint.faint(label));
     }
 
     /// The listener, the Gateway that it serves if that is not its owner, and the listeners that lost to it.

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use portcullis_api::diagnostic::Document;
 use portcullis_api::{Diagnostic, ObjectKey, Severity};
+use portcullis_proxy::escape;
 use serde_json::{Value, json};
 
 use super::Paint;
@@ -29,10 +30,10 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     let path = (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string());
     let whereabouts: Vec<String> = [place, diagnostic.subject(), path].into_iter().flatten().collect();
     if !whereabouts.is_empty() {
-        let _ = writeln!(text, "  {} {}", paint.faint("-->"), whereabouts.join("  "));
+        let _ = writeln!(text, "  {} {}", paint.faint("-->"), escape::line(&whereabouts.join("  ")));
     }
     if !diagnostic.hint().is_empty() {
-        let _ = writeln!(text, "  {}: {}", paint.hint("hint"), diagnostic.hint());
+        let _ = writeln!(text, "  {}: {}", paint.hint("hint"), escape::line(diagnostic.hint()));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use portcullis_api::ObjectKey;
+use portcullis_proxy::escape;
 use serde_json::{Value, json};
 
 use super::Paint;
@@ -42,7 +43,7 @@ pub(crate) fn statuses_text(items: &[Item], paint: Paint) -> String {
     for Item { object, status } in items {
         let _ = writeln!(text, "{}", paint.strong(object));
         if let Some(addresses) = addresses(status) {
-            let _ = writeln!(text, "  {} {addresses}", paint.faint("addresses"));
+            let _ = writeln!(text, "  {} {}", paint.faint("addresses"), escape::line(&addresses));
         }
         write_conditions(&mut text, status, "  ", paint);
         for listener in list(status, "listeners") {
@@ -51,7 +52,7 @@ pub(crate) fn statuses_text(items: &[Item], paint: Paint) -> String {
         for (entries, reference) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
             for entry in list(status, entries) {
                 let parent = entry.get(reference).map(reference_text).unwrap_or_default();
-                let _ = writeln!(text, "  {} {parent}", paint.faint("under"));
+                let _ = writeln!(text, "  {} {}", paint.faint("under"), escape::line(&parent));
                 write_conditions(&mut text, entry, "    ", paint);
             }
         }
@@ -62,7 +63,7 @@ pub(crate) fn statuses_text(items: &[Item], paint: Paint) -> String {
 fn write_listener(text: &mut String, listener: &Value, paint: Paint) {
     let routes = listener.get("attachedRoutes").and_then(Value::as_i64).unwrap_or_default();
     let plural = if routes == 1 { "route" } else { "routes" };
-    let name = string(listener, "name");
+    let name = escape::line(string(listener, "name"));
     let _ = writeln!(text, "  {} {name} ({routes} {plural})", paint.faint("listener"));
     write_conditions(text, listener, "    ", paint);
 }
@@ -75,7 +76,7 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
         let painted = if good { paint.good(status) } else { paint.error(status) };
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
         if !good && !message.is_empty() {
-            let _ = write!(text, ": {message}");
+            let _ = write!(text, ": {}", escape::line(message));
         }
         text.push('\n');
     }

@@ -2,6 +2,10 @@
 
 use std::fmt::Write;
 use std::net::SocketAddr;
+use std::path::Path;
+
+use portcullis_model::Model;
+use portcullis_proxy::{Destination, escape};
 
 use super::serving::Sample;
 use crate::render::Paint;
@@ -15,6 +19,13 @@ const NOTHING: &str =
 
 /// Routes without a sample: calls of gRPC, and rules that regular expressions describe.
 const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could show.\n";
+
+/// Whether a listener's access log goes to standard output, which must then hold nothing else: its reader expects that format.
+pub(super) fn logs_to_stdout(model: &Model) -> bool {
+    let listeners = model.ports.values().flat_map(|port| port.listeners.iter());
+    let mut files = listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files);
+    files.any(|path| Destination::of(Some(Path::new(&**path))) == Destination::Stdout)
+}
 
 /// What is served, in a form to be copied into a shell, and where to look next.
 pub(super) fn announcement(
@@ -31,10 +42,11 @@ pub(super) fn announcement(
         true => NOTHING.to_owned(),
         false => format!("{}\n", paint.strong("Serves, among others:")),
     };
-    let width = shown.iter().map(|sample| sample.command.chars().count()).max().unwrap_or_default();
+    let width =
+        shown.iter().map(|sample| escape::line(&sample.command).chars().count()).max().unwrap_or_default();
     for sample in shown {
         let leads_to = paint.faint(format!("# {}", sample.leads_to));
-        let _ = writeln!(text, "  {:<width$}  {leads_to}", sample.command);
+        let _ = writeln!(text, "  {:<width$}  {leads_to}", escape::line(&sample.command));
     }
     if let more @ 1.. = samples.count() {
         let _ = writeln!(text, "  and {more} rules more");

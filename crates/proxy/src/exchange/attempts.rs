@@ -22,7 +22,7 @@ pub(super) const LOOK: Duration = Duration::from_secs(1);
 /// The attempts of a request at its backend.
 pub(super) struct Attempts<'r> {
     pub(super) rule: &'r Treatment,
-    cluster: &'r Cluster,
+    pub(super) cluster: &'r Cluster,
     taken: Taken,
     /// When all of them have to be over.
     deadline: Option<Instant>,
@@ -50,10 +50,16 @@ impl<'r> Attempts<'r> {
         (rule, cluster): (&'r Treatment, &'r Cluster),
         started: Instant,
     ) -> Result<Attempts<'r>, ProxyError> {
+        let taken = around.worker.pools.take(cluster);
+        let mut taken = taken
+            .inspect_err(|error| cluster.log_failure(None, error.reason, &around.worker.shared.options))?;
+        if let Some(target) = around.client.pinned.target_in(cluster.id) {
+            taken.prefer(target);
+        }
         Ok(Attempts {
             rule,
             cluster,
-            taken: around.worker.pools.take(cluster)?,
+            taken,
             deadline: rule.request_timeout.map(|timeout| started + timeout),
             idempotent: scratch.request.method().is_idempotent(),
             wish: wish(&scratch.request),

@@ -13,7 +13,7 @@ use crate::error::{ProxyError, Stage};
 use crate::filters::Judgement;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::CompiledAsk;
+use crate::tables::rule::{CompiledAsk, CompiledTarget};
 use crate::telemetry::Record;
 use crate::timer::within;
 
@@ -85,7 +85,13 @@ async fn question<D: Downstream>(
             asked.answer().ok_or_else(|| failed(ProxyError::internal(Stage::ReceiveAnswer)))
         }
         Some(Err(Failed { error, .. })) => Err(failed(error)),
-        None => Err(Failed { status: 504, error: ProxyError::configuration(Reason::AuthFailed) }),
+        None => {
+            if let CompiledTarget::Cluster(cluster) = &ask.backend.target {
+                let target = asking.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+                cluster.log_failure(target, Reason::AuthFailed, &worker.shared.options);
+            }
+            Err(Failed { status: 504, error: ProxyError::configuration(Reason::AuthFailed) })
+        }
     }
 }
 

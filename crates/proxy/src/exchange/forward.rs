@@ -23,7 +23,7 @@ use crate::scratch::Scratch;
 use crate::tables::rule::Treatment;
 use crate::tables::rule::{Backend, CompiledTarget};
 use crate::telemetry::Record;
-use crate::upstream::{Connected, LocalTarget, Wish};
+use crate::upstream::{Cluster, Connected, LocalTarget, Upstream, Wish, authenticates_connection};
 
 /// Sends a request to a backend and relays its answer.
 pub(super) async fn forward<D: Downstream>(
@@ -60,7 +60,15 @@ pub(super) async fn forward<D: Downstream>(
         let next = match outcome {
             Ok(Some(ended)) => return Ok(ended),
             Ok(None) => attempts.follow(false),
-            Err(error) => attempts.after(&error, &scratch.outgoing).ok_or(error)?,
+            Err(error) => {
+                let next = attempts.after(&error, &scratch.outgoing);
+                // A pooled connection that turns out to be closed is no failure of the backend.
+                if next != Some(Next::Reconnect) {
+                    let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+                    cluster.log_failure(target, error.reason, &around.worker.shared.options);
+                }
+                next.ok_or(error)?
+            }
         };
         match next {
             Next::Reconnect => {
@@ -95,8 +103,7 @@ async fn attempt<D: Downstream>(
         trace.attempt_begins(around.worker.random(), &target, &mut scratch.request);
     }
     let deadlines = attempts.deadlines();
-    let pools = &around.worker.pools;
-    let reused = if attempts.fresh { None } else { pools.reuse(&target, attempts.wish) };
+    let reused = if attempts.fresh { None } else { reuse(around, &target, attempts.wish) };
     let connected = match reused {
         Some(pooled) => {
             around.worker.metrics.upstream_reuses.add(1);
@@ -105,9 +112,24 @@ async fn attempt<D: Downstream>(
         // Apart, so that the task of a client's connection is no larger for it.
         None => Box::pin(connect(around, down, &target, attempts.wish, &deadlines)).await?,
     };
-    let exchange = Exchange { around, filters: (attempts.rule, backend), policy, target, deadlines };
+    let exchange = Exchange {
+        around,
+        filters: (attempts.rule, backend),
+        policy,
+        cluster: attempts.cluster,
+        target,
+        deadlines,
+    };
     let ended = exchange.run(scratch, down, record, connected).await;
     ended.inspect_err(|error| exchange.target.target.health.note_failure(error))
+}
+
+/// A connection that is open already: the client's own before one of the pool.
+fn reuse(around: &Surroundings<'_>, target: &LocalTarget, wish: Wish) -> Option<Connected> {
+    match around.client.pinned.take(target.target.id) {
+        Some(pinned) => Some(Connected::Http1(pinned)),
+        None => around.worker.pools.reuse(target, wish),
+    }
 }
 
 /// What an attempt happens in.
@@ -116,6 +138,7 @@ struct Exchange<'a> {
     filters: (&'a Treatment, &'a Backend),
     /// What is to be tried again; none if nothing is.
     policy: Option<&'a Retry>,
+    cluster: &'a Cluster,
     target: Rc<LocalTarget>,
     deadlines: Deadlines,
 }
@@ -143,7 +166,7 @@ impl Exchange<'_> {
                     return Ok(Some(Ended::Switched(endpoint.upstream.stream, said)));
                 }
                 if outcome.in_step && scratch.input.is_empty() && scratch.response.keep_alive() {
-                    worker.pools.give_back(&self.target, endpoint.upstream);
+                    self.release(endpoint.upstream, &scratch.request);
                 }
             }
             Connected::Http2(place) => {
@@ -162,6 +185,18 @@ impl Exchange<'_> {
             }
         }
         Ok(Some(Ended::Answered))
+    }
+
+    /// Keeps a connection for further requests: of this client alone, once it has carried the client's NTLM or Negotiate
+    /// credentials.
+    fn release(&self, upstream: Upstream, request: &RequestHead) {
+        let Surroundings { worker, client, .. } = self.around;
+        if upstream.pinned || authenticates_connection(request) {
+            let limit = worker.shared.options.limits.pinned_connections;
+            client.pinned.keep(self.cluster.id, self.target.target.id, upstream.stream, limit);
+        } else {
+            worker.pools.give_back(&self.target, upstream);
+        }
     }
 
     async fn relay<D: Downstream, E: Endpoint>(

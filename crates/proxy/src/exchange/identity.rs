@@ -11,6 +11,7 @@ use portcullis_routing::Scheme;
 use super::Surroundings;
 use crate::telemetry::{Record, RequestId};
 use crate::tls::Admission;
+use crate::upstream::PinnedConnections;
 
 /// The client of a connection.
 pub(crate) struct Client {
@@ -26,6 +27,8 @@ pub(crate) struct Client {
     pub(crate) server_name: Option<Arc<str>>,
     /// How it got in, if that listener is guarded.
     pub(crate) admission: Option<Rc<Admission>>,
+    /// The backend connections that serve it alone.
+    pub(crate) pinned: PinnedConnections,
 }
 
 impl Client {
@@ -39,6 +42,7 @@ impl Client {
             tls_listener: None,
             server_name: None,
             admission: None,
+            pinned: PinnedConnections::default(),
         }
     }
 
@@ -54,6 +58,7 @@ impl Client {
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),
             admission: self.admission.clone(),
+            pinned: self.pinned.share(),
             ..Client::new(address, trusted)
         }
     }

@@ -58,7 +58,8 @@ pub(crate) async fn connect(
     timer: &Timer,
     record: &mut SessionRecord,
 ) -> Result<UpstreamStream, Reason> {
-    let mut taken = worker.pools.take(cluster).map_err(|error| error.reason)?;
+    let taken = worker.pools.take(cluster).map_err(|error| error.reason);
+    let mut taken = taken.inspect_err(|reason| record.log_failure(*reason, worker))?;
     let timeout = worker.shared.options.limits.connect_timeout;
     let mut failed = Reason::NoEndpoint;
     for _ in 0..taken.endpoints().min(2) {
@@ -74,6 +75,7 @@ pub(crate) async fn connect(
             Err(error) => {
                 endpoint.target.health.note_failure(&error);
                 failed = error.reason;
+                record.log_failure(failed, worker);
             }
         }
         worker.metrics.upstream_connect_failures.add(1);

@@ -58,6 +58,7 @@ pub(super) async fn pass(
         }
         End::EndpointBroke => {
             stream.reset();
+            record.log_failure(Reason::UpstreamReset, worker);
             Reason::UpstreamReset
         }
     }

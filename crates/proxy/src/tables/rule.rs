@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use super::clusters::Clusters;
 use crate::filters::{CompiledAuth, CompiledRedirect, Filters};
 use crate::reason::Reason;
-use crate::upstream::{Cluster, Identity};
+use crate::upstream::{Cluster, Identity, PinnedConnections};
 
 /// A rule of one listener, with everything settled that does not depend on the request.
 #[derive(Debug)]
@@ -242,6 +242,17 @@ impl Shares {
     pub(crate) fn leads_to(&self, cluster: &Arc<Cluster>) -> bool {
         self.backends.iter().any(|backend| match &backend.target {
             CompiledTarget::Cluster(own) => Arc::ptr_eq(own, cluster),
+            CompiledTarget::Fail(_) => false,
+        })
+    }
+
+    /// The backend to which a client has a pinned connection: it overrides the weights, or a handshake would be split.
+    pub(crate) fn pinned(&self, connections: &PinnedConnections) -> Option<&Backend> {
+        if !connections.is_used() {
+            return None;
+        }
+        self.backends.iter().find(|backend| match &backend.target {
+            CompiledTarget::Cluster(cluster) => connections.target_in(cluster.id).is_some(),
             CompiledTarget::Fail(_) => false,
         })
     }

@@ -1,36 +1,40 @@
 //! The access log of `--access-log`: a line a request, connection or flow, in a form of our own.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::Path;
+use std::time::Instant;
 
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::lines::Lines;
 use super::record::{Record, Summary};
 use super::session::SessionRecord;
-use super::session_lines;
+use super::{LogWriter, Logs, session_lines};
+use crate::escape;
 use crate::options::{AccessLogFormat, AccessLogOptions};
 use crate::proxy::StartError;
 
 /// The log that the process is started with.
 pub(crate) struct AccessLog {
     format: AccessLogFormat,
-    lines: Lines,
+    writer: LogWriter,
 }
 
 impl AccessLog {
-    pub(crate) fn open(options: &AccessLogOptions) -> Result<AccessLog, StartError> {
+    /// Opens the log; it shares its queue size and its count of lost lines with `logs`.
+    pub(crate) fn open(options: &AccessLogOptions, logs: &Logs) -> Result<AccessLog, StartError> {
         let path = options.path.as_deref();
-        let lines = Lines::open(path).map_err(|error| {
+        let writer = logs.writer(path)?;
+        writer.reopen().map_err(|error| {
             StartError::AccessLog(path.unwrap_or(Path::new("standard output")).to_owned(), error)
         })?;
-        Ok(AccessLog { format: options.format, lines })
+        Ok(AccessLog { format: options.format, writer })
     }
 
     /// Opens the file anew; false if lines go to standard output.
     pub(crate) fn reopen(&self) -> io::Result<bool> {
-        self.lines.reopen()
+        self.writer.reopen()
     }
 
     pub(crate) fn write(&self, record: &Record) {
@@ -47,14 +51,19 @@ impl AccessLog {
         });
     }
 
-    fn line(&self, mut line: String) {
+    fn line(&self, line: String) {
+        let escaped = match self.format {
+            AccessLogFormat::Text => escape::line(&line),
+            AccessLogFormat::Json => escape::json(&line),
+        };
+        let mut line = if let Cow::Owned(escaped) = escaped { escaped } else { line };
         line.push('\n');
-        self.lines.add(line.into_bytes());
+        self.writer.write(line.into_bytes());
     }
 
-    /// Lines that were lost because the disk was too slow.
-    pub(crate) fn lost(&self) -> u64 {
-        self.lines.lost()
+    /// Waits until the queued lines are written, but not past the deadline.
+    pub(crate) fn flush(&self, deadline: Instant) {
+        self.writer.flush(deadline);
     }
 }
 

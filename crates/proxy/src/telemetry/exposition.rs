@@ -45,12 +45,18 @@ mod tests {
     use portcullis_http1::Version;
 
     use super::*;
+    use crate::limits::Limits;
     use crate::options::ProxyOptions;
     use crate::reason::Reason;
+    use crate::telemetry::Logs;
 
     #[test]
     fn counters_are_summed_over_the_workers() {
-        let shared = Shared::new(ProxyOptions { workers: 2, ..ProxyOptions::default() }, None);
+        let shared = Shared::new(
+            ProxyOptions { workers: 2, ..ProxyOptions::default() },
+            None,
+            Logs::new(&Limits::default()),
+        );
         for metrics in &shared.metrics {
             metrics.connection_opened();
             metrics.request(503, Version::Http11, Reason::NoEndpoint, Duration::from_millis(3));
@@ -72,7 +78,11 @@ mod tests {
     /// Who has no controller counts nothing of one.
     #[test]
     fn what_a_controller_gives_is_counted() {
-        let shared = Shared::new(ProxyOptions { workers: 1, ..ProxyOptions::default() }, None);
+        let shared = Shared::new(
+            ProxyOptions { workers: 1, ..ProxyOptions::default() },
+            None,
+            Logs::new(&Limits::default()),
+        );
         assert!(!render(&shared).contains("portcullis_configuration"));
         shared.taken.add(300, 2, 0);
         shared.taken.add(40, 1, 1);

@@ -83,6 +83,14 @@ impl SessionRecord {
         }
     }
 
+    /// Logs a failure, if the reason lies with the backend.
+    pub(crate) fn log_failure(&self, reason: Reason, worker: &Worker) {
+        if let Some(cluster) = &self.cluster {
+            let target = self.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+            cluster.log_failure(target, reason, &worker.shared.options);
+        }
+    }
+
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str())
     }

@@ -1,16 +1,18 @@
 //! A backend's endpoints, which change in place under the rules that lead to them.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use hashbrown::HashMap;
 use portcullis_model::{ClusterKey, EndpointAddress, EndpointsKey, UpstreamProtocol};
 
+use super::failures::FailureLog;
 use super::health::{EndpointSet, Health};
 use super::tls::TlsClient;
+use crate::reason::Reason;
 
 /// A backend as it is spoken to, shared by all rules that lead to it.
 pub(crate) struct Cluster {
@@ -20,6 +22,7 @@ pub(crate) struct Cluster {
     /// Counts the changes of `targets`.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
+    pub(super) failures: FailureLog,
     /// Told when the last rule or request lets go of it, so that nobody has to look at all clusters to find out.
     dropped: Sender<EndpointsKey>,
 }
@@ -52,8 +55,8 @@ pub(crate) struct Target {
     pub(crate) id: u64,
     /// How TLS is spoken to it; nothing is in clear.
     pub(super) tls: Option<Arc<TlsClient>>,
-    /// The last handshake failed: said once.
-    failing: AtomicBool,
+    /// Why the last connect failed, for the log.
+    connect_error: ArcSwapOption<(Reason, String)>,
 }
 
 impl Target {
@@ -69,7 +72,7 @@ impl Target {
             health: Arc::clone(health),
             id: next_id(),
             tls: tls.cloned(),
-            failing: AtomicBool::new(false),
+            connect_error: ArcSwapOption::empty(),
         }
     }
 
@@ -78,16 +81,14 @@ impl Target {
         self.tls.is_some()
     }
 
-    /// Says that TLS fails, or works again; once each.
-    pub(super) fn note_handshake(&self, failure: Option<&str>) {
-        let before = self.failing.load(Ordering::Relaxed);
-        if before == failure.is_some() || self.failing.swap(!before, Ordering::Relaxed) != before {
-            return;
-        }
-        match failure {
-            Some(why) => tracing::warn!(endpoint = self.label, why, "TLS to an endpoint fails"),
-            None => tracing::info!(endpoint = self.label, "TLS to an endpoint works again"),
-        }
+    /// Keeps what the system or TLS said of a failed connect, which a reason code is too short for.
+    pub(super) fn note_connect_error(&self, reason: Reason, cause: String) {
+        self.connect_error.store(Some(Arc::new((reason, cause))));
+    }
+
+    /// The cause of the last failed connect, if it failed for this reason.
+    pub(super) fn connect_error(&self, reason: Reason) -> Option<String> {
+        self.connect_error.load().as_ref().filter(|last| last.0 == reason).map(|last| last.1.clone())
     }
 }
 
@@ -98,7 +99,14 @@ pub(super) fn next_id() -> u64 {
 
 impl Cluster {
     pub(crate) fn new(key: ClusterKey, dropped: Sender<EndpointsKey>) -> Cluster {
-        Cluster { key, id: next_id(), version: AtomicU64::new(0), targets: ArcSwap::default(), dropped }
+        Cluster {
+            key,
+            id: next_id(),
+            version: AtomicU64::new(0),
+            targets: ArcSwap::default(),
+            failures: FailureLog::default(),
+            dropped,
+        }
     }
 
     pub(crate) fn set_targets(&self, targets: ClusterTargets) {

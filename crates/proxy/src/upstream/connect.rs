@@ -39,6 +39,30 @@ impl Forbidden {
     }
 }
 
+/// Why there is no connection.
+#[derive(Debug)]
+pub(super) struct ConnectError {
+    pub(super) reason: Reason,
+    /// Where it says more than the reason.
+    pub(super) cause: Option<io::Error>,
+}
+
+impl From<Reason> for ConnectError {
+    fn from(reason: Reason) -> ConnectError {
+        ConnectError { reason, cause: None }
+    }
+}
+
+impl From<io::Error> for ConnectError {
+    fn from(error: io::Error) -> ConnectError {
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => Reason::ConnectRefused.into(),
+            io::ErrorKind::TimedOut => Reason::ConnectTimeout.into(),
+            _ => ConnectError { reason: Reason::ConnectFailed, cause: Some(error) },
+        }
+    }
+}
+
 /// A new connection to an endpoint, which speaks TLS already where it has to.
 pub(crate) async fn connect(
     target: &Target,
@@ -46,25 +70,22 @@ pub(crate) async fn connect(
     dns: &Dns,
     forbidden: &Forbidden,
 ) -> Result<UpstreamStream, ProxyError> {
-    let socket = socket(&target.address, dns, forbidden).await?;
+    let noted = |error: ConnectError| {
+        if let Some(cause) = error.cause {
+            target.note_connect_error(error.reason, cause.to_string());
+        }
+        failed(error.reason)
+    };
+    let socket = socket(&target.address, dns, forbidden).await.map_err(noted)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Clear(socket)) };
-    match tls.connect(socket, &target.address, wish).await {
-        Ok(stream) => {
-            target.note_handshake(None);
-            Ok(UpstreamStream::Tls(stream))
-        }
-        Err(failure) => {
-            target.note_handshake(Some(&failure.why));
-            Err(failed(failure.reason))
-        }
-    }
+    tls.connect(socket, &target.address, wish).await.map(UpstreamStream::Tls).map_err(noted)
 }
 
-async fn socket(address: &EndpointAddress, dns: &Dns, forbidden: &Forbidden) -> Result<Socket, ProxyError> {
+async fn socket(address: &EndpointAddress, dns: &Dns, forbidden: &Forbidden) -> Result<Socket, ConnectError> {
     match address {
         EndpointAddress::Socket(address) => tcp(*address, forbidden).await,
         EndpointAddress::Name { hostname, port } => {
-            let mut result = Err(failed(Reason::ResolveFailed));
+            let mut result = Err(Reason::ResolveFailed.into());
             for ip in dns.resolve(hostname.as_str()).await {
                 result = tcp(SocketAddr::new(ip, *port), forbidden).await;
                 if result.is_ok() {
@@ -73,27 +94,27 @@ async fn socket(address: &EndpointAddress, dns: &Dns, forbidden: &Forbidden) -> 
             }
             result
         }
-        EndpointAddress::Unix(_) if !forbidden.scope.admits_unix() => Err(failed(Reason::EndpointForbidden)),
+        EndpointAddress::Unix(_) if !forbidden.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
         EndpointAddress::Unix(path) => match UnixStream::connect(&**path).await {
             Ok(stream) => Ok(Socket::Unix(stream)),
-            Err(error) => Err(from_io(&error)),
+            Err(error) => Err(error.into()),
         },
     }
 }
 
-async fn tcp(address: SocketAddr, forbidden: &Forbidden) -> Result<Socket, ProxyError> {
+async fn tcp(address: SocketAddr, forbidden: &Forbidden) -> Result<Socket, ConnectError> {
     if !forbidden.scope.admits(address.ip()) {
-        return Err(failed(Reason::EndpointForbidden));
+        return Err(Reason::EndpointForbidden.into());
     }
-    let stream = TcpStream::connect(address).await.map_err(|error| from_io(&error))?;
+    let stream = TcpStream::connect(address).await?;
     if forbidden.may_be(address) {
-        let local = stream.local_addr().map_err(|error| from_io(&error))?;
-        let peer = stream.peer_addr().map_err(|error| from_io(&error))?;
+        let local = stream.local_addr()?;
+        let peer = stream.peer_addr()?;
         if forbidden.is(peer, local) {
-            return Err(failed(Reason::EndpointForbidden));
+            return Err(Reason::EndpointForbidden.into());
         }
     }
-    stream.set_nodelay(true).map_err(|error| from_io(&error))?;
+    stream.set_nodelay(true)?;
     Ok(Socket::Tcp(stream))
 }
 
@@ -115,17 +136,13 @@ pub(super) async fn datagrams(
         return Err(failed(Reason::EndpointForbidden));
     }
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).await.map_err(|error| from_io(&error))?;
-    socket.connect(to).await.map_err(|error| from_io(&error))?;
+    let socket = UdpSocket::bind((any, 0)).await.map_err(from_io)?;
+    socket.connect(to).await.map_err(from_io)?;
     Ok(socket)
 }
 
-fn from_io(error: &io::Error) -> ProxyError {
-    failed(match error.kind() {
-        io::ErrorKind::ConnectionRefused => Reason::ConnectRefused,
-        io::ErrorKind::TimedOut => Reason::ConnectTimeout,
-        _ => Reason::ConnectFailed,
-    })
+fn from_io(error: io::Error) -> ProxyError {
+    failed(ConnectError::from(error).reason)
 }
 
 pub(super) fn failed(reason: Reason) -> ProxyError {

@@ -18,6 +18,15 @@ pub(crate) struct Upstream {
     pub(crate) stream: UpstreamStream,
     /// It has served a request before, so the endpoint may be closing it just now.
     pub(crate) reused: bool,
+    /// It belongs to one client connection, and must never be pooled.
+    pub(crate) pinned: bool,
+}
+
+impl Upstream {
+    /// One that was just opened.
+    pub(super) fn new(stream: UpstreamStream) -> Upstream {
+        Upstream { stream, reused: false, pinned: false }
+    }
 }
 
 /// A connection, in clear or over TLS; or what stands for one.

@@ -227,7 +227,7 @@ impl Pools {
                 return None;
             }
             if stream.seems_idle() && stream.is_idle() {
-                return Some(Upstream { stream, reused: true });
+                return Some(Upstream { stream, reused: true, pinned: false });
             }
         }
         None
@@ -248,7 +248,7 @@ impl Pools {
             within(timer, Box::pin(self.connect_shared(endpoint, timer))).await
         } else {
             let stream = within(timer, self.open(endpoint, wish)).await;
-            stream.map(|stream| Ok(Connected::Http1(Upstream { stream: stream?, reused: false })))
+            stream.map(|stream| Ok(Connected::Http1(Upstream::new(stream?))))
         };
         timer.clear();
         connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
@@ -328,7 +328,7 @@ impl Pools {
         };
         endpoint.chooses_http1.set(!http2);
         if !http2 {
-            return Ok(Connected::Http1(Upstream { stream, reused: false }));
+            return Ok(Connected::Http1(Upstream::new(stream)));
         }
         endpoint.links.establish(stream, &self.http2, timer.another(), false).await.map(Connected::Http2)
     }

@@ -41,6 +41,11 @@ impl Taken {
         self.targets.get(self.index)
     }
 
+    /// Gives the turn to the target with this id, if it takes requests.
+    pub(crate) fn prefer(&mut self, target: u64) {
+        self.index = self.targets.iter().position(|one| one.target.id == target).unwrap_or(self.index);
+    }
+
     /// Gives the turn to the next endpoint that had none, if there is one, else to the next. One that is shut out is
     /// none, but where the one before could not be reached: to hope for it is better than to fail.
     pub(crate) fn next(&mut self, unreachable: bool) {

@@ -22,6 +22,7 @@ pub(crate) use identity::Identity;
 use self::names::Names;
 use self::verifier::Verifier;
 use super::cluster::next_id;
+use super::connect::ConnectError;
 use super::pool::Wish;
 use super::socket::Socket;
 use crate::reason::Reason;
@@ -48,13 +49,6 @@ pub(crate) enum SetUpError {
     Name(String),
     #[error("the settings do not go together: {0}")]
     Settings(#[from] rustls::Error),
-}
-
-/// A handshake that failed.
-#[derive(Debug)]
-pub(super) struct Failed {
-    pub(super) reason: Reason,
-    pub(super) why: String,
 }
 
 impl TlsClient {
@@ -96,14 +90,14 @@ impl TlsClient {
         socket: Socket,
         endpoint: &EndpointAddress,
         wish: Wish,
-    ) -> Result<Box<TlsStream>, Failed> {
+    ) -> Result<Box<TlsStream>, ConnectError> {
         let config = match wish {
             Wish::Any => &self.config,
             Wish::Upgrade | Wish::WebSocket => &self.http1,
         };
         let connector = TlsConnector::from(Arc::clone(config));
         let connected = Box::pin(connector.connect(self.names.of(endpoint), socket)).await;
-        connected.map(Box::new).map_err(|error| Failed { reason: reason(&error), why: error.to_string() })
+        connected.map(Box::new).map_err(|error| ConnectError { reason: reason(&error), cause: Some(error) })
     }
 }
 

@@ -12,6 +12,7 @@ mod auth_grpc;
 mod bulk;
 mod client_certificates;
 mod configuration;
+mod connection_auth;
 mod cors;
 mod forwarding;
 mod grpc;

@@ -9,14 +9,14 @@ use crate::render::Paint;
 pub(in crate::explain) fn text(answer: &Answer, paint: Paint) -> String {
     let mut page = Page::new(paint);
     let asked = &answer.connection;
-    page.line(&paint.strong(format!("{}://{}:{}", asked.scheme, asked.host, asked.port)).to_string());
+    page.title(&format!("{}://{}:{}", asked.scheme, asked.host, asked.port));
     let message = answer.message.as_deref().unwrap_or_default();
     let said = match (answer.outcome, answer.reason) {
         (Outcome::Forward, _) => paint.good(passed(answer)),
         (_, Some(reason)) => paint.error(format!("nothing is passed on ({reason}): {message}")),
         (_, None) => paint.warning(message.to_owned()),
     };
-    page.row("answer", &said.to_string());
+    page.painted_row("answer", &said);
     if let Some(handshake) = &answer.tls {
         tls(handshake, &mut page);
     }

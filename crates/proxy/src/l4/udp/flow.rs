@@ -160,6 +160,9 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
             _ => {}
         }
     }
+    if matches!(record.reason, Reason::ConnectRefused | Reason::UpstreamReset) {
+        record.log_failure(record.reason, worker);
+    }
     flows.forget(&peer, &flow);
     (record.received, record.sent) = (flow.received.get(), flow.sent.get());
     record.end(worker);
@@ -190,6 +193,7 @@ async fn serve(
             answers(flows, peer, flow, &socket).await
         }
         Err(reason) => {
+            record.log_failure(reason, worker);
             // Its share is dropped to its end, or another try would be another share.
             if let State::Waiting(waited) = flow.state.replace(State::Dropped) {
                 worker.metrics.datagrams_dropped.add(waited.len() as u64);

@@ -8,8 +8,9 @@ use portcullis_http1::Version;
 use super::{Durations, Family, Reading, Series};
 use crate::reason::Reason;
 use crate::shared::Shared;
+use crate::telemetry::Session;
 use crate::telemetry::metrics::{DURATION_BUCKETS, WorkerMetrics};
-use crate::telemetry::{AccessLog, Session};
+use crate::telemetry::writer::process_log_lost;
 
 /// Reads one counter of a worker.
 type Read = fn(&WorkerMetrics) -> u64;
@@ -50,10 +51,15 @@ pub(in crate::telemetry) fn read(shared: &Shared) -> Vec<Family> {
     for (name, help, count) in shared.taken.counters() {
         all.count(&format!("configuration_{name}"), help, count);
     }
-    if shared.access_log.is_some() || shared.logs.are_there() {
-        let lost = shared.access_log.as_ref().map_or(0, AccessLog::lost) + shared.logs.lost();
-        all.count("access_log_lost", "Log lines lost to a slow disk.", lost);
+    let lost = shared.logs.lost();
+    if shared.access_log.is_some() || shared.logs.are_there() || lost > 0 {
+        all.count("access_log_lost", "Access log lines lost to a full queue or a failed write.", lost);
     }
+    all.count(
+        "log_lost",
+        "Lines of the process's log lost to a full queue or a failed write.",
+        process_log_lost(),
+    );
     all.families
 }
 

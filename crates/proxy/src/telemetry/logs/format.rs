@@ -1,8 +1,11 @@
 //! Lines by a format.
 
+use std::borrow::Cow;
+
 use portcullis_model::{FormatString, LogFormat, Part};
 
 use super::values::Values;
+use crate::escape;
 
 /// What stands for a value that is absent.
 pub(crate) const ABSENT: &str = "-";
@@ -12,7 +15,7 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
     match format {
         LogFormat::Text(format) => {
             let mut line = String::with_capacity(256);
-            text(format, values, &mut line);
+            text(format, values, &mut line, escape_from);
             line.into_bytes()
         }
         LogFormat::Json(fields) => {
@@ -25,7 +28,11 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
                 value.clear();
                 json(format, values, &mut value, &mut line);
             }
-            line.extend_from_slice(if line.is_empty() { b"{}\n" } else { b"}\n" });
+            line.extend_from_slice(if line.is_empty() { b"{}" } else { b"}" });
+            if !line.is_ascii() || line.contains(&0x7f) {
+                line = escape::json(&String::from_utf8_lossy(&line)).into_owned().into_bytes();
+            }
+            line.push(b'\n');
             line
         }
     }
@@ -34,26 +41,36 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
 /// What a format comes to.
 pub(crate) fn filled(format: &FormatString, values: &Values<'_>) -> String {
     let mut filled = String::new();
-    text(format, values, &mut filled);
+    text(format, values, &mut filled, escape_from);
     filled
 }
 
-fn text(format: &FormatString, values: &Values<'_>, line: &mut String) {
+/// Fills in a format. `escape` is given the line and where the last value starts in it.
+fn text(format: &FormatString, values: &Values<'_>, line: &mut String, escape: impl Fn(&mut String, usize)) {
     for part in format.parts() {
         match part {
             Part::Literal(literal) => line.push_str(literal),
             Part::Operator { operator, length } => {
                 let start = line.len();
-                match values.write(operator, line) {
-                    true => cut(line, start, *length),
-                    false => line.push_str(ABSENT),
+                if values.write(operator, line) {
+                    cut(line, start, *length);
+                    escape(line, start);
+                } else {
+                    line.push_str(ABSENT);
                 }
             }
         }
     }
 }
 
-/// One operator alone keeps its type; everything else is text.
+/// Escapes the control characters in what was written since `start`.
+fn escape_from(line: &mut String, start: usize) {
+    if let Some(Cow::Owned(escaped)) = line.get(start..).map(escape::line) {
+        line.replace_range(start.., &escaped);
+    }
+}
+
+/// One operator alone keeps its type; everything else is text. Values are escaped by JSON's rules alone.
 fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &mut Vec<u8>) {
     if let [Part::Operator { operator, length }] = format.parts() {
         if !values.write(operator, value) {
@@ -65,7 +82,7 @@ fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &m
             quoted(value, line);
         }
     } else {
-        text(format, values, value);
+        text(format, values, value, |_, _| {});
         quoted(value, line);
     }
 }

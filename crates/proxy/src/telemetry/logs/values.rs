@@ -25,7 +25,7 @@ pub(crate) static HOSTNAME: LazyLock<String> =
     LazyLock::new(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
 
 impl Values<'_> {
-    /// Writes an operator's value; false if there is none.
+    /// Writes an operator's value, unescaped; false if there is none.
     pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
         match operator {
             Operator::Hostname => text(into, &HOSTNAME),
@@ -99,20 +99,9 @@ fn number(into: &mut String, value: u64) -> bool {
     write!(into, "{value}").is_ok()
 }
 
-/// What a client or backend chooses: nothing of it reaches a terminal raw.
+/// What a client or backend chooses, which need not be UTF-8.
 fn chosen(into: &mut String, value: &[u8]) -> bool {
-    for chunk in value.utf8_chunks() {
-        for char in chunk.valid().chars() {
-            match char.is_control() {
-                true => into.extend(char.escape_unicode()),
-                false => into.push(char),
-            }
-        }
-        if !chunk.invalid().is_empty() {
-            into.push(char::REPLACEMENT_CHARACTER);
-        }
-    }
-    true
+    text(into, &String::from_utf8_lossy(value))
 }
 
 fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {

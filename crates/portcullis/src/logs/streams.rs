@@ -1,0 +1,68 @@
+//! Standard output and error of a process that serves: written through queues, so that a reader that has stopped stops
+//! nothing else.
+
+use std::io;
+use std::sync::OnceLock;
+use std::time::Instant;
+
+use portcullis_proxy::{Destination, LogWriter, escape};
+
+use crate::output;
+use crate::render::Paint;
+
+static STDERR: OnceLock<LogWriter> = OnceLock::new();
+static STDOUT: OnceLock<LogWriter> = OnceLock::new();
+
+/// Starts the thread that writes to standard error.
+pub(super) fn start() -> io::Result<()> {
+    let _ = STDERR.set(LogWriter::process_log(Destination::Stderr)?); // set once, like the subscriber
+    Ok(())
+}
+
+/// Queues lines of text for standard output.
+pub(crate) fn print(text: &str) -> io::Result<()> {
+    let stdout = match STDOUT.get() {
+        Some(stdout) => stdout,
+        None => LogWriter::process_log(Destination::Stdout).map(|started| STDOUT.get_or_init(|| started))?,
+    };
+    stdout.write(Paint::stdout().sanitize(text).into_bytes());
+    Ok(())
+}
+
+/// Writes lines of text to standard error: behind the queued lines of the log, if there is one.
+pub(crate) fn print_error(text: &str) {
+    match STDERR.get() {
+        Some(stderr) => stderr.write(Paint::stderr().sanitize(text).into_bytes()),
+        None => output::print_error(text),
+    }
+}
+
+/// Waits for the queued lines to be written, for [`LogWriter::FLUSH_TIMEOUT`] at most.
+pub(crate) fn flush() {
+    let deadline = Instant::now() + LogWriter::FLUSH_TIMEOUT;
+    [&STDOUT, &STDERR].into_iter().filter_map(OnceLock::get).for_each(|stream| stream.flush(deadline));
+}
+
+/// Takes the events of the log, each in one write.
+pub(super) enum EventWriter {
+    /// Its fields are escaped already.
+    Text,
+    Json,
+}
+
+impl io::Write for EventWriter {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let line = match self {
+            EventWriter::Text => event.to_vec(),
+            EventWriter::Json => escape::json(&String::from_utf8_lossy(event)).into_owned().into_bytes(),
+        };
+        if let Some(stderr) = STDERR.get() {
+            stderr.write(line);
+        }
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

@@ -1,0 +1,77 @@
+//! Escaping of control characters, so that text from manifests, file names and peers cannot drive a terminal, forge a
+//! line or reorder what a reader sees.
+
+use std::borrow::Cow;
+use std::fmt::Write;
+
+/// Whether a character is never printed raw: C0, DEL and C1, the line and paragraph separators, and the characters
+/// with the Unicode property `Bidi_Control` (UAX #9).
+#[must_use]
+pub fn is_control(char: char) -> bool {
+    char.is_control()
+        || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// One line of text, with control characters written as `\n`, `\r`, `\t` or `\u{1b}`. Backslashes stay as they are,
+/// so escaping twice changes nothing.
+#[must_use]
+pub fn line(text: &str) -> Cow<'_, str> {
+    replace(text, is_control, |char, escaped| escaped.extend(char.escape_default()))
+}
+
+/// Serialized JSON, with the control characters that serializers leave raw written as `\u202e`. These can only be
+/// inside strings, so the document keeps its value. It also works for YAML that has them in double quotes only.
+#[must_use]
+pub fn json(serialized: &str) -> Cow<'_, str> {
+    let is_raw = |char| char >= '\u{7f}' && is_control(char);
+    replace(serialized, is_raw, |char, escaped| {
+        let _ = write!(escaped, "\\u{:04x}", u32::from(char)); // writing to a String does not fail
+    })
+}
+
+fn replace(
+    text: &str,
+    is_escaped: impl Fn(char) -> bool,
+    escape: impl Fn(char, &mut String),
+) -> Cow<'_, str> {
+    // Without an early exit the loop is vectorized; nearly every access log line ends here.
+    let is_printable_ascii = text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    if is_printable_ascii || !text.contains(&is_escaped) {
+        return Cow::Borrowed(text);
+    }
+    let mut escaped = String::with_capacity(text.len() + 16);
+    for char in text.chars() {
+        if is_escaped(char) { escape(char, &mut escaped) } else { escaped.push(char) }
+    }
+    Cow::Owned(escaped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn control_characters_are_escaped_and_all_else_stays() {
+        for (raw, escaped) in [
+            ("a\nb\r\tc", r"a\nb\r\tc"),
+            ("\0\u{1b}[31m\u{7}", r"\u{0}\u{1b}[31m\u{7}"),
+            ("\u{7f}\u{85}\u{9b}", r"\u{7f}\u{85}\u{9b}"),
+            ("\u{2028}\u{2029}", r"\u{2028}\u{2029}"),
+            ("\u{202e}\u{2066}\u{200f}\u{61c}", r"\u{202e}\u{2066}\u{200f}\u{61c}"),
+            (r#"é 日本 \d+ "q" 'q'"#, r#"é 日本 \d+ "q" 'q'"#),
+        ] {
+            assert_eq!(line(raw), escaped);
+            assert_eq!(line(escaped), escaped, "escaping twice changes nothing");
+        }
+    }
+
+    #[test]
+    fn escaped_json_keeps_its_value() {
+        let all: String = ('\0'..='\u{2100}').collect();
+        let value = serde_json::json!({ &all: [&all] });
+        let pretty = format!("{value:#}");
+        let escaped = json(&pretty);
+        assert!(!escaped.contains(|char| char != '\n' && is_control(char)));
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&escaped).unwrap(), value);
+    }
+}

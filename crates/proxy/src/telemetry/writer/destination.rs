@@ -1,0 +1,188 @@
+//! Where log lines go, and how they are written there without waiting for ever.
+
+use std::fmt;
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use arc_swap::ArcSwapOption;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FileType, OFlags};
+use rustix::io::Errno;
+use rustix::pipe::PIPE_BUF;
+
+/// The most that is written to a regular file at once, in bytes.
+const FILE_BATCH: usize = 64 * 1024;
+/// How long an output may take nothing before the thread checks whether its writer was dropped.
+const STALL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+
+/// Where log lines go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// Standard output.
+    Stdout,
+    /// Standard error.
+    Stderr,
+    /// A file, device or FIFO that is appended to.
+    File(PathBuf),
+}
+
+impl Destination {
+    /// What a path stands for; none is standard output. The names of the standard streams are not opened, for the
+    /// streams may be sockets.
+    #[must_use]
+    pub fn of(path: Option<&Path>) -> Destination {
+        let Some(path) = path else { return Destination::Stdout };
+        match path.to_str() {
+            Some("/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1") => Destination::Stdout,
+            Some("/dev/stderr" | "/dev/fd/2" | "/proc/self/fd/2") => Destination::Stderr,
+            _ => Destination::File(path.to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for Destination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Destination::Stdout => f.write_str("/dev/stdout"),
+            Destination::Stderr => f.write_str("/dev/stderr"),
+            Destination::File(path) => path.display().fmt(f),
+        }
+    }
+}
+
+/// A destination in use.
+pub(super) struct Output {
+    destination: Destination,
+    /// The file, while it is open.
+    file: ArcSwapOption<File>,
+    /// Whether the last write went to a regular file.
+    is_regular: AtomicBool,
+    /// Whether a write failed in the middle of a line.
+    is_mid_line: AtomicBool,
+    /// The output stalled after its writer was dropped: nothing more is written.
+    is_abandoned: AtomicBool,
+}
+
+/// A write that failed.
+pub(super) struct WriteError {
+    /// Bytes that were written before.
+    pub(super) written: usize,
+    pub(super) error: io::Error,
+}
+
+impl Output {
+    pub(super) fn new(destination: Destination) -> Output {
+        let (is_regular, is_mid_line, is_abandoned) = Default::default();
+        Output { destination, file: ArcSwapOption::empty(), is_regular, is_mid_line, is_abandoned }
+    }
+
+    /// Opens the file anew; false if there is none. A FIFO without a reader is no error: it is opened when it has one.
+    pub(super) fn reopen(&self) -> io::Result<bool> {
+        let Destination::File(path) = &self.destination else { return Ok(false) };
+        match self.open(path) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.file.store(None),
+            opened => drop(opened?),
+        }
+        Ok(true)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<File>> {
+        let flags = (OFlags::NONBLOCK | OFlags::NOCTTY).bits().cast_signed();
+        let file = OpenOptions::new().create(true).append(true).custom_flags(flags).open(path);
+        let file = Arc::new(file.map_err(|error| {
+            let is_fifo = || path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo());
+            match Errno::from_io_error(&error) {
+                Some(Errno::NXIO) if is_fifo() => {
+                    io::Error::new(io::ErrorKind::BrokenPipe, "the FIFO has no reader")
+                }
+                _ => error,
+            }
+        })?);
+        self.file.store(Some(Arc::clone(&file)));
+        Ok(file)
+    }
+
+    /// How many bytes of lines are to be written together. A pipe keeps up to `PIPE_BUF` in one piece, whoever else writes to it.
+    pub(super) fn batch_bytes(&self) -> usize {
+        if self.is_regular.load(Ordering::Relaxed) { FILE_BATCH } else { PIPE_BUF }
+    }
+
+    /// Writes lines. Waits while the output has no room, until `closed` is set.
+    pub(super) fn write(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
+        if self.is_abandoned.load(Ordering::Relaxed) {
+            return Err(WriteError { written: 0, error: Errno::TIMEDOUT.into() });
+        }
+        self.write_locked(lines, closed).inspect_err(|failure| {
+            let has_stalled = failure.error.kind() == io::ErrorKind::TimedOut;
+            self.is_abandoned.store(has_stalled && closed.load(Ordering::Relaxed), Ordering::Relaxed);
+        })
+    }
+
+    fn write_locked(&self, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
+        // The locks keep the lines of several writers apart.
+        let path = match &self.destination {
+            Destination::Stdout => return self.write_to(io::stdout().lock().as_fd(), lines, closed),
+            Destination::Stderr => return self.write_to(io::stderr().lock().as_fd(), lines, closed),
+            Destination::File(path) => path,
+        };
+        let file = self.file.load_full().map_or_else(|| self.open(path), Ok);
+        let file = file.map_err(|error| WriteError { written: 0, error })?;
+        self.write_to(file.as_fd(), lines, closed).inspect_err(|failure| {
+            if failure.error.kind() == io::ErrorKind::BrokenPipe {
+                // The next reader may make the FIFO anew, and has seen no part of a line.
+                self.file.store(None);
+                self.is_mid_line.store(false, Ordering::Relaxed);
+            }
+        })
+    }
+
+    fn write_to(&self, fd: BorrowedFd<'_>, lines: &[u8], closed: &AtomicBool) -> Result<(), WriteError> {
+        let is_regular =
+            rustix::fs::fstat(fd).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+        self.is_regular.store(is_regular, Ordering::Relaxed);
+        if self.is_mid_line.load(Ordering::Relaxed) {
+            write_all(fd, b"\n", is_regular, closed)?;
+        }
+        let result = write_all(fd, lines, is_regular, closed);
+        let written = result.as_ref().err().and_then(|failure| lines.get(..failure.written));
+        let is_mid_line = written.and_then(<[u8]>::last).is_some_and(|last| *last != b'\n');
+        self.is_mid_line.store(is_mid_line, Ordering::Relaxed);
+        result
+    }
+}
+
+fn write_all(
+    fd: BorrowedFd<'_>,
+    bytes: &[u8],
+    is_regular: bool,
+    closed: &AtomicBool,
+) -> Result<(), WriteError> {
+    let mut written = 0;
+    while let Some(rest) = bytes.get(written..).filter(|rest| !rest.is_empty()) {
+        let result =
+            if is_regular { rustix::io::write(fd, rest) } else { write_when_ready(fd, rest, closed) };
+        match result {
+            Ok(0) => return Err(WriteError { written, error: io::ErrorKind::WriteZero.into() }),
+            Ok(count) => written += count,
+            Err(Errno::INTR | Errno::AGAIN) => {}
+            Err(errno) => return Err(WriteError { written, error: errno.into() }),
+        }
+    }
+    Ok(())
+}
+
+/// The standard streams are shared with other processes and so cannot be made non-blocking. A pipe that is ready takes
+/// `PIPE_BUF` bytes without blocking.
+fn write_when_ready(fd: BorrowedFd<'_>, bytes: &[u8], closed: &AtomicBool) -> Result<usize, Errno> {
+    while poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&STALL))? == 0 {
+        if closed.load(Ordering::Relaxed) {
+            return Err(Errno::TIMEDOUT);
+        }
+    }
+    rustix::io::write(fd, bytes.get(..PIPE_BUF).unwrap_or(bytes))
+}

@@ -1,0 +1,86 @@
+//! Counting and reporting the lines that a log has lost.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::Destination;
+
+/// The least time between two reports about one log.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The losses of one log.
+pub(super) struct Losses {
+    path: String,
+    /// The reports go to this log itself, so they have to wait until it can be written again.
+    is_process_log: bool,
+    /// The metric, which logs may share.
+    total: Arc<AtomicU64>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Lines lost since the last report.
+    unreported: u64,
+    /// Whether the last write failed.
+    is_failing: bool,
+    /// Why the last line was lost; none if the queue was full.
+    cause: Option<String>,
+    reported_at: Option<Instant>,
+}
+
+impl Losses {
+    pub(super) fn of_access_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
+        let (path, total) = (destination.to_string(), Arc::clone(total));
+        Losses { path, is_process_log: false, total, state: Mutex::default() }
+    }
+
+    pub(super) fn of_process_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
+        Losses { is_process_log: true, ..Losses::of_access_log(destination, total) }
+    }
+
+    /// Never held during I/O.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts lines that an error has cost, or else a full queue.
+    pub(super) fn add(&self, lines: u64, error: Option<&io::Error>) {
+        self.total.fetch_add(lines, Ordering::Relaxed);
+        let mut state = self.state();
+        state.unreported += lines;
+        state.cause = error.map(ToString::to_string);
+        state.is_failing |= error.is_some();
+        if !self.is_process_log {
+            self.report(state);
+        }
+    }
+
+    pub(super) fn note_success(&self) {
+        self.state().is_failing = false;
+    }
+
+    /// Reports what is still unreported, if the last write has succeeded.
+    pub(super) fn report_after_recovery(&self) {
+        let state = self.state();
+        if !state.is_failing {
+            self.report(state);
+        }
+    }
+
+    fn report(&self, mut state: MutexGuard<'_, State>) {
+        if state.unreported == 0 || state.reported_at.is_some_and(|at| at.elapsed() < REPORT_INTERVAL) {
+            return;
+        }
+        state.reported_at = Some(Instant::now());
+        let (lost, cause) = (std::mem::take(&mut state.unreported), state.cause.take());
+        drop(state); // the report may be lost itself, and counted here
+        let (path, cause) = (&self.path, cause.as_deref().unwrap_or("the queue is full"));
+        match self.is_process_log {
+            true => tracing::warn!(%path, lost, cause, "log lines were lost"),
+            false => tracing::warn!(%path, lost, cause, "access log lines were lost"),
+        }
+    }
+}

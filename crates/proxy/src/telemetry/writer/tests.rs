@@ -1,0 +1,110 @@
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
+use tempfile::TempDir;
+
+use super::*;
+
+const CAPACITY: usize = 1 << 20;
+
+fn writer(path: &Path) -> (LogWriter, Arc<AtomicU64>) {
+    let lost = Arc::default();
+    (LogWriter::access_log(Some(path), CAPACITY, &lost).unwrap(), lost)
+}
+
+fn flush(writer: &LogWriter) {
+    writer.flush(Instant::now() + Duration::from_secs(60));
+}
+
+fn fifo() -> (TempDir, PathBuf) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("fifo");
+    mkfifoat(CWD, &path, Mode::RWXU).unwrap();
+    (folder, path)
+}
+
+/// Opens without waiting for a writer; reads wait.
+fn reader(path: &Path) -> BufReader<File> {
+    let flags = OFlags::NONBLOCK.bits().cast_signed();
+    let file = File::options().read(true).custom_flags(flags).open(path).unwrap();
+    rustix::fs::fcntl_setfl(&file, OFlags::empty()).unwrap();
+    BufReader::new(file)
+}
+
+#[test]
+fn a_full_disk_loses_every_line_and_each_is_counted() {
+    let (writer, lost) = writer(Path::new("/dev/full"));
+    (0..100).for_each(|_| writer.write(b"line\n".to_vec()));
+    flush(&writer);
+    assert_eq!(lost.load(Ordering::Relaxed), 100);
+    assert_eq!(writer.shared.queued.load(Ordering::Relaxed), 0);
+}
+
+#[test]
+fn a_fifo_is_written_whenever_it_has_a_reader() {
+    let (_folder, path) = fifo();
+    let (writer, lost) = writer(&path);
+    assert!(writer.reopen().unwrap(), "no reader is no error");
+    for round in 1..=2 {
+        writer.write(b"lost\n".to_vec());
+        flush(&writer);
+        assert_eq!(lost.load(Ordering::Relaxed), round);
+        let reader = reader(&path);
+        writer.write(b"read\n".to_vec());
+        flush(&writer);
+        assert_eq!(reader.lines().next().unwrap().unwrap(), "read");
+    }
+}
+
+#[test]
+fn an_unread_pipe_holds_no_more_than_the_capacity_and_every_line_is_whole_or_counted() {
+    let (_folder, path) = fifo();
+    let reader = reader(&path);
+    let (writer, lost) = writer(&path);
+    writer.reopen().unwrap();
+    let line = "x".repeat(60_000);
+    for _ in 0..1000 {
+        writer.write(format!("{line}\n").into_bytes());
+        assert!(writer.shared.queued.load(Ordering::Relaxed) <= CAPACITY);
+    }
+    let reading = std::thread::spawn(move || reader.lines().map(Result::unwrap).collect::<Vec<_>>());
+    flush(&writer);
+    drop(writer);
+    let read = reading.join().unwrap();
+    assert!(!read.is_empty() && read.iter().all(|read| *read == line));
+    assert_eq!(read.len() as u64 + lost.load(Ordering::Relaxed), 1000);
+}
+
+/// Else every reload that replaces a stalled log would leave a thread and a full queue behind.
+#[test]
+fn the_thread_of_a_stalled_log_ends_when_its_writer_is_dropped() {
+    let (_folder, path) = fifo();
+    let _unread = reader(&path);
+    let (writer, _) = writer(&path);
+    (0..200).for_each(|_| writer.write([&[b'x'; 4000][..], b"\n"].concat()));
+    let (done, is_done) = channel();
+    writer.queue.send(Message::Flush(done)).ok().unwrap();
+    drop(writer);
+    // It is acknowledged, or dropped with the queue.
+    assert_ne!(
+        is_done.recv_timeout(Duration::from_secs(60)),
+        Err(std::sync::mpsc::RecvTimeoutError::Timeout)
+    );
+}
+
+#[test]
+fn a_file_that_cannot_be_opened_is_tried_again_for_later_lines() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("later/log");
+    let (writer, lost) = writer(&path);
+    assert_eq!(writer.reopen().unwrap_err().kind(), io::ErrorKind::NotFound);
+    writer.write(b"lost\n".to_vec());
+    flush(&writer);
+    fs::create_dir(folder.path().join("later")).unwrap();
+    writer.write(b"kept\n".to_vec());
+    flush(&writer);
+    assert_eq!((fs::read_to_string(path).unwrap().as_str(), lost.load(Ordering::Relaxed)), ("kept\n", 1));
+}

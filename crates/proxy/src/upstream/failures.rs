@@ -1,0 +1,106 @@
+//! The log of a backend's failures: the first of each reason at once, then at most one in each interval.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::cluster::{Cluster, Target};
+use crate::clock::millis;
+use crate::options::ProxyOptions;
+use crate::reason::Reason;
+
+const _: () = assert!(Reason::ALL.len() <= u64::BITS as usize, "each reason has a bit of `logged`");
+
+/// What was logged of one backend, by any worker. A race at the end of an interval costs a line too many at worst.
+#[derive(Default)]
+pub(super) struct FailureLog {
+    /// When the interval ends, in the clock's milliseconds.
+    until: AtomicU64,
+    /// A bit for each reason that was logged in the interval.
+    logged: AtomicU64,
+    /// Failures since the last line.
+    suppressed: AtomicU64,
+}
+
+impl FailureLog {
+    /// If a failure is to be logged: how many were not, since the last line. Times are in milliseconds.
+    fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
+        let renew = |until| (now >= until).then(|| now.saturating_add(interval));
+        if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
+            self.logged.store(0, Ordering::Relaxed);
+        }
+        let bit = 1 << reason as u8;
+        if self.logged.fetch_or(bit, Ordering::Relaxed) & bit != 0 {
+            self.suppressed.fetch_add(1, Ordering::Relaxed);
+            return None;
+        }
+        Some(self.suppressed.swap(0, Ordering::Relaxed))
+    }
+}
+
+impl Cluster {
+    /// Logs that a request, connection or flow has failed, if the reason lies with this backend.
+    #[cold]
+    pub(crate) fn log_failure(&self, target: Option<&Target>, reason: Reason, options: &ProxyOptions) {
+        let Some(summary) = summary(reason) else { return };
+        let interval = millis(options.limits.failure_log_interval);
+        let Some(suppressed) = self.failures.admit(reason, options.clock.now(), interval) else { return };
+        let cause = target.and_then(|target| target.connect_error(reason));
+        tracing::warn!(
+            backend = %self.key.endpoints,
+            endpoint = target.map(|target| tracing::field::display(&target.label)),
+            reason = %reason.as_str(),
+            cause,
+            suppressed = (suppressed > 0).then_some(suppressed),
+            "backend failure: {summary}"
+        );
+    }
+}
+
+/// A reason in words; none if it is not a backend's failure.
+fn summary(reason: Reason) -> Option<&'static str> {
+    Some(match reason {
+        Reason::NoEndpoint => "no ready endpoints",
+        Reason::EndpointForbidden => "the endpoint's address is not allowed",
+        Reason::UpstreamOverflow => "too many requests are pending",
+        Reason::ResolveFailed => "the endpoint's name does not resolve",
+        Reason::ConnectRefused => "connection refused",
+        Reason::ConnectFailed => "cannot connect",
+        Reason::ConnectTimeout => "timeout while connecting",
+        Reason::UpstreamTls => "the TLS handshake failed",
+        Reason::UpstreamCertificate => "the endpoint's certificate was rejected",
+        Reason::UpstreamRefused => "the endpoint refused the stream",
+        Reason::UpstreamReset => "the connection or stream was closed or reset",
+        Reason::UpstreamProtocol => "protocol error",
+        Reason::SendTimeout => "timeout while sending the request",
+        Reason::RequestTimeout | Reason::BackendTimeout => "timeout while waiting for the response",
+        Reason::AuthFailed => "timeout while waiting for the authorization service",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_reason_is_logged_once_in_an_interval_and_the_rest_is_counted() {
+        use Reason::{ConnectRefused, UpstreamTls};
+        let log = FailureLog::default();
+        for (reason, now, expected) in [
+            (ConnectRefused, 0, Some(0)),
+            (ConnectRefused, 1, None),
+            (ConnectRefused, 2, None),
+            (UpstreamTls, 3, Some(2)),
+            (ConnectRefused, 29_999, None),
+            (ConnectRefused, 30_000, Some(1)),
+            (ConnectRefused, 30_001, None),
+        ] {
+            assert_eq!(log.admit(reason, now, 30_000), expected, "{reason:?} at {now}");
+        }
+    }
+
+    #[test]
+    fn without_an_interval_every_failure_is_logged() {
+        let log = FailureLog::default();
+        assert_eq!([0, 0, 1].map(|now| log.admit(Reason::NoEndpoint, now, 0)), [Some(0); 3]);
+    }
+}

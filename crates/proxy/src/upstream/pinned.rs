@@ -1,0 +1,74 @@
+//! Backend connections that belong to one client connection.
+//!
+//! NTLM and Negotiate (RFC 4559 §6) authenticate a connection, not a request: whoever sends the next request on it acts
+//! as the user who authenticated. So an HTTP/1 connection that has carried such credentials never returns to the pool.
+
+use std::cell::{OnceCell, RefCell};
+use std::rc::Rc;
+
+use portcullis_http1::{Known, KnownSet, RequestHead};
+
+use super::connection::{Upstream, UpstreamStream};
+
+const CREDENTIALS: [Known; 2] = [Known::Authorization, Known::ProxyAuthorization];
+
+/// Whether a request has credentials that authenticate the connection. Schemes are case-insensitive (RFC 9110 §11.1);
+/// what follows the name is not looked at, for backends differ in what they accept there.
+pub(crate) fn authenticates_connection(request: &RequestHead) -> bool {
+    let has_scheme = |value: &[u8], scheme: &[u8]| {
+        value.get(..scheme.len()).is_some_and(|it| it.eq_ignore_ascii_case(scheme))
+    };
+    request.fields.known().intersects(const { KnownSet::of(&CREDENTIALS) })
+        && CREDENTIALS.into_iter().flat_map(|name| request.fields.known_values(name)).any(|value| {
+            let value = value.trim_ascii_start(); // a filter may have set it
+            has_scheme(value, b"NTLM") || has_scheme(value, b"Negotiate")
+        })
+}
+
+/// The idle backend connections that are pinned to one client connection, oldest first. They close when it is dropped.
+#[derive(Default)]
+pub(crate) struct PinnedConnections(OnceCell<Rc<RefCell<Vec<Pinned>>>>);
+
+struct Pinned {
+    cluster: u64,
+    target: u64,
+    stream: UpstreamStream,
+}
+
+impl PinnedConnections {
+    /// Whether the client may have any; nearly always it has none.
+    pub(crate) fn is_used(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    /// Another handle on the same connections, for a client that has changed its address.
+    pub(crate) fn share(&self) -> PinnedConnections {
+        PinnedConnections(OnceCell::from(Rc::clone(self.0.get_or_init(Rc::default))))
+    }
+
+    /// The id of the target that the client last used in a cluster, if a connection to it is pinned.
+    pub(crate) fn target_in(&self, cluster: u64) -> Option<u64> {
+        self.0.get()?.borrow().iter().rfind(|pinned| pinned.cluster == cluster).map(|pinned| pinned.target)
+    }
+
+    /// Takes the connection to a target that was used last and is still open.
+    pub(crate) fn take(&self, target: u64) -> Option<Upstream> {
+        let mut all = self.0.get()?.borrow_mut();
+        loop {
+            let at = all.iter().rposition(|pinned| pinned.target == target)?;
+            let mut stream = all.remove(at).stream;
+            if stream.is_idle() {
+                return Some(Upstream { stream, reused: true, pinned: true });
+            }
+        }
+    }
+
+    /// Keeps a connection for the client's next request. Beyond `limit` connections the oldest is closed.
+    pub(crate) fn keep(&self, cluster: u64, target: u64, stream: UpstreamStream, limit: usize) {
+        let mut all = self.0.get_or_init(Rc::default).borrow_mut();
+        all.push(Pinned { cluster, target, stream });
+        if all.len() > limit {
+            all.remove(0);
+        }
+    }
+}
