@@ -7,7 +7,9 @@
 //! Kubernetes itself have no CRD; `core_kinds` examines what a user of files gets wrong.
 
 mod core_kinds;
+mod corrections;
 mod defaults;
+mod earlier_releases;
 mod identify;
 mod metadata;
 mod prune;
@@ -38,13 +40,13 @@ pub struct Admitted {
 }
 
 /// Admits an object as its creation would be: its status is dropped, as an API server drops it.
-/// An object without namespace gets `default`.
+/// An object without namespace gets `default`. The shapes of Gateway API v1.4 to v1.6 are converted.
 pub fn admit(value: Value) -> Admitted {
     admit_with(Status::Dropped, value)
 }
 
 /// Admits an object that a cluster holds, its status included. It may have been stored under an
-/// older CRD, and so break the rules of this one.
+/// older CRD, and so break the rules of this one: it is validated against the current CRDs alone.
 pub fn admit_stored(value: Value) -> Admitted {
     admit_with(Status::Kept, value)
 }
@@ -97,7 +99,7 @@ fn admit_ours(
     fields: Map<String, Value>,
     findings: &mut Findings,
 ) -> Option<Object> {
-    let schema = &served.schema;
+    let schema = if status == Status::Kept { &served.schema } else { served.schema_of_any_release() };
     let mut value = Value::Object(fields);
     prune::prune(schema, &mut value, findings);
     prune::prune_nulls(schema, &mut value);
@@ -113,6 +115,7 @@ fn admit_ours(
     if findings.refuse() {
         return None;
     }
+    earlier_releases::convert(kind, &mut value, findings);
     match (served.read)(value) {
         Ok(object) => Some(object),
         Err(error) => {

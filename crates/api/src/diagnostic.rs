@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf, sync::Arc};
 
-use crate::{field_path::FieldPath, names::ObjectKey};
+use crate::{field_path::FieldPath, names::ObjectKey, unread::Target};
 
 /// How much a finding matters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,6 +78,8 @@ pub struct Document {
     pub namespace: Option<String>,
     /// `metadata.name`.
     pub name: Option<String>,
+    /// What it attaches to, as far as that is of kinds that are served.
+    pub targets: Vec<Target>,
 }
 
 impl fmt::Display for Document {

@@ -1,7 +1,7 @@
 //! HTTP header names and values as filters and matches write them.
 
 use crate::{
-    patterns::{HEADER_NAME, HEADER_VALUE},
+    patterns::{FIELD_VALUE, HEADER_NAME, HEADER_VALUE},
     text::text,
 };
 
@@ -12,8 +12,11 @@ text! {
 }
 
 text! {
-    /// The value of an HTTP header: visible ASCII with single blanks between.
-    pub struct HeaderValue { min_length: 1, max_length: 4096, pattern: &HEADER_VALUE }
+    /// The value of an HTTP header: visible ASCII with single blanks between. The CRDs of v1.4 and of the standard
+    /// channel have no such pattern, so any value that HTTP can carry is read.
+    pub struct HeaderValue {
+        min_length: 1, max_length: 4096, pattern: &HEADER_VALUE, relaxed_pattern: &FIELD_VALUE,
+    }
 }
 
 impl HeaderName {

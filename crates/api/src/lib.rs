@@ -51,6 +51,7 @@ pub mod spelling;
 pub mod status;
 mod text;
 pub mod tls_route;
+pub mod unread;
 
 pub use admission::{Admitted, admit, admit_stored};
 pub use diagnostic::{Diagnostic, Position, Rule, Severity};

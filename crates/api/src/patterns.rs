@@ -9,12 +9,14 @@ use regex::Regex;
 #[derive(Debug)]
 pub(crate) struct Pattern {
     pub(crate) source: &'static str,
+    /// What matches, in words that follow "must be". Messages show this and never the source.
+    pub(crate) description: &'static str,
     compiled: OnceLock<Option<Regex>>,
 }
 
 impl Pattern {
-    pub(crate) const fn new(source: &'static str) -> Self {
-        Self { source, compiled: OnceLock::new() }
+    const fn new(source: &'static str, description: &'static str) -> Self {
+        Self { source, description, compiled: OnceLock::new() }
     }
 
     fn regex(&self) -> Option<&Regex> {
@@ -27,106 +29,97 @@ impl Pattern {
     }
 }
 
-pub(crate) static DNS_SUBDOMAIN: Pattern =
-    Pattern::new(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$");
-pub(crate) static DNS_LABEL: Pattern = Pattern::new(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$");
-pub(crate) static GROUP: Pattern =
-    Pattern::new(r"^$|^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$");
-pub(crate) static KIND: Pattern = Pattern::new(r"^[a-zA-Z]([-a-zA-Z0-9]*[a-zA-Z0-9])?$");
-pub(crate) static HOSTNAME: Pattern =
-    Pattern::new(r"^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$");
-pub(crate) static FQDN: Pattern =
-    Pattern::new(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.?$");
-pub(crate) static PROTOCOL: Pattern = Pattern::new(
-    r"^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?$|[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9]+$",
-);
-pub(crate) static CONTROLLER_NAME: Pattern = Pattern::new(
-    r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$",
-);
-pub(crate) static ADDRESS_TYPE: Pattern = Pattern::new(
-    r"^Hostname|IPAddress|NamedAddress|[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$",
-);
-pub(crate) static LABEL_VALUE: Pattern = Pattern::new(r"^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$");
-pub(crate) static LABEL_KEY: Pattern = Pattern::new(
-    r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]$",
-);
-pub(crate) static HEADER_NAME: Pattern = Pattern::new(r"^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$");
-pub(crate) static HEADER_VALUE: Pattern = Pattern::new(r"^[!-~]+([\t ]?[!-~]+)*$");
-pub(crate) static PATH: Pattern = Pattern::new(r"^(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|[%][0-9a-fA-F]{2})+$");
-pub(crate) static DURATION: Pattern = Pattern::new(r"^([0-9]{1,5}(h|m|s|ms)){1,4}$");
-pub(crate) static CORS_ORIGIN: Pattern =
-    Pattern::new(r"(^\*$)|(^(http(s)?):\/\/(((\*\.)?([a-zA-Z0-9\-]+\.)*[a-zA-Z0-9-]+|\*)(:([0-9]{1,5}))?)$)");
-pub(crate) static WELL_KNOWN_CA: Pattern = Pattern::new(
-    r"^(System|([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]))$",
-);
-pub(crate) static URI: Pattern = Pattern::new(r"^(([^:/?#]+):)(//([^/?#]*))([^?#]*)(\?([^#]*))?(#(.*))?");
-pub(crate) static IP_ADDRESS: Pattern = Pattern::new(
-    r"^((25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.){3}(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)$|^(([0-9a-fA-F]{1,4}:){1,7}[0-9a-fA-F]{1,4}|::|(([0-9a-fA-F]{1,4}:){0,5})?(:[0-9a-fA-F]{1,4}){1,2})$",
-);
-pub(crate) static CONDITION_TYPE: Pattern = Pattern::new(
-    r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$",
-);
-pub(crate) static CONDITION_REASON: Pattern = Pattern::new(r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$");
-// No leap second: the API server refuses second 60.
-pub(crate) static DATE_TIME: Pattern =
-    Pattern::new(r"^\d{4}-\d{2}-\d{2}[tT]\d{2}:\d{2}:[0-5]\d(\.\d+)?([zZ]|[+-]\d{2}:\d{2})$");
-pub(crate) static BASE64: Pattern =
-    Pattern::new(r"^(?:[A-Za-z0-9+/]{4})*[A-Za-z0-9+/]{2}(?:[A-Za-z0-9+/]{2}|[A-Za-z0-9+/]=|==)$");
-pub(crate) static QUANTITY: Pattern = Pattern::new(
-    r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$",
-);
-pub(crate) static WHOLE_QUANTITY: Pattern = Pattern::new(r"^[1-9]+[0-9]*([EPTGMK]i|[EPTGMk])?$");
-pub(crate) static MODULE_NAME: Pattern = Pattern::new(r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$");
-pub(crate) static SHA256: Pattern = Pattern::new(r"^[a-f0-9]{64}$");
-pub(crate) static HTTP_URL: Pattern = Pattern::new(r"^https?://[^/?#]+(?:[/?#].*)?$");
-pub(crate) static MMDB_FILE: Pattern = Pattern::new(r"^.*\.mmdb$");
-pub(crate) static AUTHORITY: Pattern = Pattern::new(r"^[^\x00\n\r]*$");
-pub(crate) static IMAGE: Pattern =
-    Pattern::new(r"^[a-zA-Z0-9._-]+(:[0-9]+)?(/[a-zA-Z0-9._/-]+)?(:[a-zA-Z0-9._-]+)?(@sha256:[a-z0-9]+)?$");
-pub(crate) static IMAGE_REPOSITORY: Pattern = Pattern::new(r"^[a-zA-Z0-9._-]+(:[0-9]+)?[a-zA-Z0-9._/-]+$");
-pub(crate) static IPV4: Pattern =
-    Pattern::new(r"^((25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.){3}(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)$");
-pub(crate) static GRPC_SERVICE: Pattern = Pattern::new(r"^(?i)\.?[a-z_][a-z_0-9]*(\.[a-z_][a-z_0-9]*)*$");
-pub(crate) static GRPC_METHOD: Pattern = Pattern::new(r"^[A-Za-z_][A-Za-z_0-9]*$");
+/// The description of the pattern with this source.
+pub(crate) fn describe(source: &str) -> &'static str {
+    ALL.iter()
+        .find(|pattern| pattern.source == source)
+        .map_or("in another format", |pattern| pattern.description)
+}
 
-#[cfg(test)]
-pub(crate) static ALL: &[&Pattern] = &[
-    &DNS_SUBDOMAIN,
-    &DNS_LABEL,
-    &GROUP,
-    &KIND,
-    &HOSTNAME,
-    &FQDN,
-    &PROTOCOL,
-    &CONTROLLER_NAME,
-    &ADDRESS_TYPE,
-    &LABEL_VALUE,
-    &LABEL_KEY,
-    &HEADER_NAME,
-    &HEADER_VALUE,
-    &PATH,
-    &DURATION,
-    &CORS_ORIGIN,
-    &WELL_KNOWN_CA,
-    &URI,
-    &IP_ADDRESS,
-    &CONDITION_TYPE,
-    &CONDITION_REASON,
-    &DATE_TIME,
-    &BASE64,
-    &QUANTITY,
-    &WHOLE_QUANTITY,
-    &MODULE_NAME,
-    &SHA256,
-    &HTTP_URL,
-    &MMDB_FILE,
-    &AUTHORITY,
-    &IMAGE,
-    &IMAGE_REPOSITORY,
-    &IPV4,
-    &GRPC_SERVICE,
-    &GRPC_METHOD,
-];
+macro_rules! patterns {
+    ($($name:ident = $source:literal, $description:literal;)+) => {
+        $(pub(crate) static $name: Pattern = Pattern::new($source, $description);)+
+
+        pub(crate) static ALL: &[&Pattern] = &[$(&$name),+];
+    };
+}
+
+patterns! {
+    DNS_SUBDOMAIN = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
+        "a DNS name: lower case letters, digits, - and ., with a letter or digit at both ends of each label";
+    DNS_LABEL = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$",
+        "lower case letters, digits and -, with a letter or digit at both ends";
+    GROUP = r"^$|^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
+        "an API group without a version, such as gateway.networking.k8s.io, or empty for the core group";
+    KIND = r"^[a-zA-Z]([-a-zA-Z0-9]*[a-zA-Z0-9])?$",
+        "a kind such as Service: letters, digits and -, beginning with a letter";
+    HOSTNAME = r"^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
+        "a hostname in lower case, such as app.example.com or *.example.com";
+    FQDN = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\.?$",
+        "a hostname in lower case and without a wildcard, such as app.example.com";
+    PROTOCOL = r"^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?$|[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9]+$",
+        "a protocol such as HTTP, HTTPS, TLS, TCP or UDP, or one with a domain, such as example.com/quic";
+    CONTROLLER_NAME = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$",
+        "a domain and a path, such as portcullis.dev/gateway-controller";
+    ADDRESS_TYPE = r"^Hostname|IPAddress|NamedAddress|[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*\/[A-Za-z0-9\/\-._~%!$&'()*+,;=:]+$",
+        "IPAddress, Hostname, NamedAddress, or a type with a domain, such as example.com/pool";
+    LABEL_VALUE = r"^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$",
+        "letters, digits, -, _ and ., with a letter or digit at both ends";
+    LABEL_KEY = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]$",
+        "a name of at most 63 letters, digits, -, _ and ., optionally after a DNS name and /";
+    HEADER_NAME = r"^[A-Za-z0-9!#$%&'*+\-.^_\x60|~]+$",
+        "an HTTP token such as X-Request-Id: letters, digits, - and _, without spaces or colons";
+    HEADER_VALUE = r"^[!-~]+([\t ]?[!-~]+)*$",
+        "printable ASCII with single spaces, and no whitespace at either end";
+    // Not from a CRD: `field-value` of RFC 9110 §5.5.
+    FIELD_VALUE = r"^[^\x00-\x20\x7f]([^\x00-\x08\x0a-\x1f\x7f]*[^\x00-\x20\x7f])?$",
+        "a header value: no line breaks or other control characters, and no whitespace at either end";
+    PATH = r"^(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|[%][0-9a-fA-F]{2})+$",
+        "a URL path without a query, with spaces and other special characters percent-encoded";
+    DURATION = r"^([0-9]{1,5}(h|m|s|ms)){1,4}$",
+        "a duration such as 30s, 500ms or 1h30m: whole numbers of at most five digits, each with h, m, s or ms";
+    CORS_ORIGIN = r"(^\*$)|(^(http(s)?):\/\/(((\*\.)?([a-zA-Z0-9\-]+\.)*[a-zA-Z0-9-]+|\*)(:([0-9]{1,5}))?)$)",
+        "* or an http or https origin without a path, such as https://app.example.com or https://*.example.com:8443";
+    WELL_KNOWN_CA = r"^(System|([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]))$",
+        "System, or a name with a domain, such as example.com/roots";
+    URI = r"^(([^:/?#]+):)(//([^/?#]*))([^?#]*)(\?([^#]*))?(#(.*))?",
+        "an absolute URI such as spiffe://cluster.local/ns/default/sa/app";
+    IP_ADDRESS = r"^((25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.){3}(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)$|^(([0-9a-fA-F]{1,4}:){1,7}[0-9a-fA-F]{1,4}|::|(([0-9a-fA-F]{1,4}:){0,5})?(:[0-9a-fA-F]{1,4}){1,2})$",
+        "an IP address such as 192.0.2.1 or 2001:db8::1";
+    CONDITION_TYPE = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$",
+        "a condition type such as Accepted or example.com/Ready";
+    CONDITION_REASON = r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$",
+        "a reason such as BackendNotFound: one word, beginning with a letter";
+    // No leap second: the API server refuses second 60.
+    DATE_TIME = r"^\d{4}-\d{2}-\d{2}[tT]\d{2}:\d{2}:[0-5]\d(\.\d+)?([zZ]|[+-]\d{2}:\d{2})$",
+        "a time such as 2026-01-02T03:04:05Z";
+    BASE64 = r"^(?:[A-Za-z0-9+/]{4})*[A-Za-z0-9+/]{2}(?:[A-Za-z0-9+/]{2}|[A-Za-z0-9+/]=|==)$",
+        "bytes in Base64";
+    QUANTITY = r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$",
+        "a quantity such as 100m, 1.5 or 512Mi";
+    WHOLE_QUANTITY = r"^[1-9]+[0-9]*([EPTGMK]i|[EPTGMk])?$",
+        "a whole number above 0, optionally with a suffix such as k, Ki, M or Mi";
+    MODULE_NAME = r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$",
+        "lower case letters, digits, - and ., with a letter or digit at both ends";
+    SHA256 = r"^[a-f0-9]{64}$",
+        "a SHA-256 digest: 64 hexadecimal digits in lower case";
+    HTTP_URL = r"^https?://[^/?#]+(?:[/?#].*)?$",
+        "a URL that begins with http:// or https://";
+    MMDB_FILE = r"^.*\.mmdb$",
+        "a path that ends in .mmdb";
+    AUTHORITY = r"^[^\x00\n\r]*$",
+        "text without line breaks or NUL characters";
+    IMAGE = r"^[a-zA-Z0-9._-]+(:[0-9]+)?(/[a-zA-Z0-9._/-]+)?(:[a-zA-Z0-9._-]+)?(@sha256:[a-z0-9]+)?$",
+        "an image such as registry.example.com/proxy:1.0";
+    IMAGE_REPOSITORY = r"^[a-zA-Z0-9._-]+(:[0-9]+)?[a-zA-Z0-9._/-]+$",
+        "an image without a tag, such as registry.example.com/proxy";
+    IPV4 = r"^((25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.){3}(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)$",
+        "an IPv4 address such as 192.0.2.1";
+    GRPC_SERVICE = r"^(?i)\.?[a-z_][a-z_0-9]*(\.[a-z_][a-z_0-9]*)*$",
+        "a gRPC service such as shop.v1.Cart";
+    GRPC_METHOD = r"^[A-Za-z_][A-Za-z_0-9]*$",
+        "a gRPC method such as AddItem";
+}
 
 #[cfg(test)]
 mod tests {
@@ -136,6 +129,15 @@ mod tests {
     fn every_pattern_compiles() {
         for pattern in ALL {
             assert!(pattern.regex().is_some(), "{}", pattern.source);
+        }
+    }
+
+    #[test]
+    fn a_mismatch_is_described_without_a_regular_expression() {
+        for pattern in ALL {
+            let message = crate::InvalidText::Pattern { pattern: pattern.source }.to_string();
+            assert_eq!(message, format!("must be {}", pattern.description));
+            assert!(!message.contains(['^', '$', '[', '\\', '|']), "{message}");
         }
     }
 

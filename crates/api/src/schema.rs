@@ -5,6 +5,7 @@
 
 mod constraints;
 mod described;
+mod earlier_releases;
 mod misfit;
 mod object;
 mod open_enum;

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::patterns::Pattern;
+use crate::patterns::{Pattern, describe};
 
 /// Limits of a string. Lengths count Unicode code points, as the API server does.
 #[derive(Clone, Copy, Debug, Default)]
@@ -10,10 +10,13 @@ pub(crate) struct TextLimits {
     pub(crate) min_length: usize,
     pub(crate) max_length: Option<usize>,
     pub(crate) pattern: Option<&'static Pattern>,
+    /// What is read in place of `pattern`, where other supported CRDs admit more.
+    pub(crate) relaxed_pattern: Option<&'static Pattern>,
 }
 
 impl TextLimits {
-    pub(crate) const NONE: Self = Self { min_length: 0, max_length: None, pattern: None };
+    pub(crate) const NONE: Self =
+        Self { min_length: 0, max_length: None, pattern: None, relaxed_pattern: None };
 
     pub(crate) const fn min_length(mut self, min: usize) -> Self {
         self.min_length = min;
@@ -28,6 +31,16 @@ impl TextLimits {
     pub(crate) const fn pattern(mut self, pattern: &'static Pattern) -> Self {
         self.pattern = Some(pattern);
         self
+    }
+
+    pub(crate) const fn relaxed_pattern(mut self, pattern: &'static Pattern) -> Self {
+        self.relaxed_pattern = Some(pattern);
+        self
+    }
+
+    /// The limits that hold for objects of any supported CRD.
+    pub(crate) fn relaxed(self) -> Self {
+        Self { pattern: self.relaxed_pattern.or(self.pattern), ..self }
     }
 
     pub(crate) fn check(&self, text: &str) -> Result<(), InvalidText> {
@@ -63,7 +76,7 @@ pub enum InvalidText {
         max: usize,
     },
     /// The pattern does not match.
-    #[error("must match {pattern}")]
+    #[error("must be {}", describe(pattern))]
     Pattern {
         /// The regular expression, as the CRD has it.
         pattern: &'static str,
@@ -170,7 +183,7 @@ macro_rules! text {
 
             fn read(value: serde_json::Value) -> Result<Self, $crate::schema::ReadError> {
                 let text = <std::sync::Arc<str> as $crate::schema::Described>::read(value)?;
-                Self::new(text).map_err($crate::schema::ReadError::new)
+                Self::LIMITS.relaxed().check(&text).map(|()| Self(text)).map_err($crate::schema::ReadError::new)
             }
 
             fn write(&self) -> Option<serde_json::Value> {

@@ -185,6 +185,7 @@ impl Corpus {
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let of_files = self.diagnostics.values().flatten();
         let mut all: Vec<Diagnostic> = of_files.chain(self.duplicates.values().flatten()).cloned().collect();
+        portcullis_api::unread::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all
     }

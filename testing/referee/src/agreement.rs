@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_api::{Diagnostic, Object, Severity, admit_stored, duration::Duration};
+use portcullis_api::{Admitted, Diagnostic, Object, Severity, admit, admit_stored, duration::Duration};
 use serde_json::Value;
 
 use crate::{Cause, Verdict, coverage::Trial};
@@ -27,7 +27,7 @@ pub fn assert_agreement(trials: &[Trial], verdicts: &[Verdict]) {
 
 /// What we say otherwise than the referee, each as `kind | particulars`.
 fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
-    let admitted = admit_stored(object);
+    let admitted = admit_stored(object.clone());
     let (errors, notes): (Vec<&Diagnostic>, Vec<&Diagnostic>) =
         admitted.diagnostics.iter().partition(|diagnostic| diagnostic.is_error());
     let mut found = Vec::new();
@@ -46,6 +46,7 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
         }
     }
     found.extend(unknown_fields(&notes, verdict));
+    found.extend(of_any_release(&admitted, &admit(object)));
     if verdict.allowed
         && let Some(object) = &admitted.object
     {
@@ -55,6 +56,27 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
         }
     }
     found
+}
+
+/// Files and clusters are read by `admit`, which takes the shapes of earlier releases too. It must read what the current
+/// CRDs admit as they do, and reject what they reject anywhere but at the fields that earlier CRDs had otherwise.
+fn of_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
+    const CHANGED: [&str; 6] =
+        ["spec.rules", ".codes", ".allowHeaders", ".value", "spec.validation", ".caCertificateRefs"];
+    let may_differ = |error: &Diagnostic| {
+        let path = error.path.to_string();
+        let field = path.trim_end_matches(|c: char| c.is_ascii_digit() || c == '[' || c == ']');
+        path.starts_with("status")
+            || path.contains(".sessionPersistence")
+            || CHANGED.iter().any(|end| field.ends_with(end))
+    };
+    let spec = |admitted: &Admitted| admitted.object.as_ref().map(|object| written(object)["spec"].clone());
+    if current.object.is_some() {
+        return (spec(current) != spec(any))
+            .then(|| format!("read otherwise by admit | {:?}", any.diagnostics));
+    }
+    let binding = current.diagnostics.iter().find(|found| found.is_error() && !may_differ(found))?;
+    any.object.is_some().then(|| format!("taken by admit: {} | {binding}", binding.rule.code))
 }
 
 fn written(object: &Object) -> Value {

@@ -3,13 +3,15 @@
 use serde_json::{Map, Value};
 
 use super::rules::{
-    GUARD_WITHOUT_EFFECT, KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND, VERSION_NOT_SERVED,
+    GUARD_WITHOUT_EFFECT, INGRESS_NOT_READ, KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND,
+    VERSION_NOT_SERVED,
 };
 use crate::{
     diagnostic::{Diagnostic, Document},
     field_path::FieldPath,
     kind::{ENVOY_GATEWAY, GATEWAY_API, Kind},
     spelling::{nearest, nearest_within},
+    unread,
 };
 
 /// Groups of which every kind is of interest here, whether it is read yet or not.
@@ -33,7 +35,8 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     let api_version = text(value, "apiVersion").ok_or_else(|| missing("apiVersion"))?;
     let kind_name = text(value, "kind").ok_or_else(|| missing("kind"))?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    let kind = Kind::of(group, kind_name).ok_or_else(|| not_read(api_version, group, kind_name))?;
+    let kind = Kind::of(group, kind_name)
+        .ok_or_else(|| Box::new(unread::with_targets(*not_read(api_version, group, kind_name), value)))?;
     let served = kind.versions().iter().find(|served| **served == version);
     served
         .map(|version| Identity { kind, version })
@@ -56,6 +59,7 @@ pub(super) fn document(fields: &Map<String, Value>) -> Document {
         kind: text(Some(fields), "kind"),
         namespace: text(metadata, "namespace"),
         name: text(metadata, "name"),
+        targets: unread::targets(fields),
     }
 }
 
@@ -75,6 +79,10 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     if let Some(diagnostic) = no_such_kind(api_version, group, kind) {
         return Box::new(diagnostic);
     }
+    if matches!((group, kind), ("networking.k8s.io" | "extensions", "Ingress")) {
+        let message = "Ingress is not read: Portcullis implements the Gateway API only";
+        return Box::new(Diagnostic::new(&INGRESS_NOT_READ, FieldPath::of("kind"), message));
+    }
     let of_group = match group {
         "" => "the core group".to_owned(),
         group => format!("group {group}"),
@@ -85,6 +93,9 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
     } else if (group, kind) == (ENVOY_GATEWAY, "SecurityPolicy") {
         found(&GUARD_WITHOUT_EFFECT)
+    } else if kind == "XListenerSet" && OUR_GROUPS.contains(&group) {
+        found(&KIND_WITHOUT_EFFECT)
+            .with_hint(format!("since Gateway API v1.5 it is kind: ListenerSet in {GATEWAY_API}/v1"))
     } else if OUR_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)

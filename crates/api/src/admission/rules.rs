@@ -89,6 +89,15 @@ rules! {
     /// A kind that the Gateway API does not have, or one of its kinds under another group.
     NO_SUCH_KIND = "PC0247" Error: "a kind that does not exist",
         "correct apiVersion and kind, or remove the object";
+    /// A field of an earlier Gateway API release that the current one has no equivalent for.
+    FIELD_REMOVED = "PC0260" Warning: "a field of an earlier Gateway API release has no effect",
+        "remove the field";
+    /// Semantics §4, rule 6.
+    POLICY_NOT_READ = "PC0261" Warning: "an object of a kind that is not read targets something that is served",
+        "whatever it configures or protects is not in effect: replace it with a supported filter or policy, or remove it";
+    /// The Ingress API.
+    INGRESS_NOT_READ = "PC0262" Warning: "Ingress is not read",
+        "convert it to a Gateway and HTTPRoutes, for example with ingress2gateway";
 }
 
 /// After these the API server runs no CEL rules.

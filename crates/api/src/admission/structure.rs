@@ -6,7 +6,9 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use super::{
-    Findings, each_child,
+    Findings,
+    corrections::correction,
+    each_child,
     rules::{
         DUPLICATE, NOT_SUPPORTED, OUT_OF_RANGE, PATTERN, REQUIRED, TOO_FEW, TOO_LONG, TOO_MANY, TOO_SHORT,
         WRONG_TYPE,
@@ -147,7 +149,7 @@ fn examine_text(text: &Text, value: &str, findings: &mut Findings) {
         Err(broken @ InvalidText::TooLong { .. }) => findings.report(&TOO_LONG, broken.to_string()),
         Err(broken @ InvalidText::Pattern { .. }) => {
             let diagnostic = Diagnostic::new(&PATTERN, findings.path.clone(), format!("{value:?} {broken}"));
-            findings.push(match slip(text, value) {
+            findings.push(match correction(&text.limits, value) {
                 Some(hint) => diagnostic.with_hint(hint),
                 None => diagnostic,
             });
@@ -176,20 +178,8 @@ fn examine_text(text: &Text, value: &str, findings: &mut Findings) {
 
 fn examine_patterns(patterns: &[&'static Pattern], value: &str, findings: &mut Findings) {
     if let Some(broken) = patterns.iter().find(|pattern| !pattern.matches(value)) {
-        findings.report(&PATTERN, format!("{value:?} must match {}", broken.source));
+        findings.report(&PATTERN, format!("{value:?} must be {}", broken.description));
     }
-}
-
-/// How to write a text that is of the right form but for capitals, or for a port behind it.
-fn slip(text: &Text, value: &str) -> Option<String> {
-    let fits = |candidate: &str| text.limits.check(candidate).is_ok();
-    let small = value.to_lowercase();
-    if fits(&small) {
-        return Some(format!("write it without capitals: {small}"));
-    }
-    let (host, port) = value.rsplit_once(':')?;
-    let is_port = !port.is_empty() && port.chars().all(|c| c.is_ascii_digit());
-    (is_port && fits(&host.to_lowercase())).then(|| format!("leave the port out: {}", host.to_lowercase()))
 }
 
 fn is_time(text: &str) -> bool {

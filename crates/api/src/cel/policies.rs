@@ -21,6 +21,16 @@ pub(crate) static ONE_CA_SOURCE: CelRule = CelRule {
     holds: |validation| validation.has("caCertificateRefs") != validation.has("wellKnownCACertificates"),
 };
 
+/// The same until v1.6, where two rules say it and an empty list counts as absent.
+pub(crate) static ONE_NON_EMPTY_CA_SOURCE: CelRule = CelRule {
+    rule: &CA_SOURCE,
+    message: "exactly one of caCertificateRefs and wellKnownCACertificates must be given",
+    upstream: "b34e39db",
+    holds: |validation| {
+        (validation.size_of("caCertificateRefs") > 0) != validation.has("wellKnownCACertificates")
+    },
+};
+
 macro_rules! name_of_type {
     ($field:literal, $type:literal, $missing:ident $missing_hash:literal, $other:ident $other_hash:literal) => {
         static $missing: CelRule = CelRule {

@@ -22,3 +22,18 @@ static PERMANENT_COOKIE_ENDS: CelRule = CelRule {
 /// The rules of session persistence.
 pub(crate) static SESSION_PERSISTENCE: &[&CelRule] =
     &[&PERMANENT_COOKIE_ENDS, &COOKIE_TYPE, &COOKIE_FIELD, &HEADER_TYPE, &HEADER_FIELD];
+
+static PERMANENT_COOKIE_CONFIG_ENDS: CelRule = CelRule {
+    rule: &FIELD_OF_TYPE_MISSING,
+    message: "a cookieConfig of lifetimeType Permanent needs absoluteTimeout",
+    upstream: "7a1ec120",
+    holds: |session| {
+        let cookie = session.get("cookieConfig").filter(|_| !session.has("cookie"));
+        cookie.is_none_or(|cookie| cookie.text_of("lifetimeType") != "Permanent")
+            || session.has("absoluteTimeout")
+    },
+};
+
+/// The rules that hold in v1.4 to v1.7 alike. Before v1.7 there was neither `cookie` nor `header`, so neither is required.
+pub(crate) static SESSION_PERSISTENCE_OF_ANY_RELEASE: &[&CelRule] =
+    &[&PERMANENT_COOKIE_ENDS, &PERMANENT_COOKIE_CONFIG_ENDS, &COOKIE_TYPE, &HEADER_TYPE];

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::{Described, ReadError, Schema};
+use super::{Described, ReadError, Schema, earlier_releases};
 use crate::{
     backend::Backend,
     backend_tls_policy::BackendTlsPolicy,
@@ -29,8 +29,17 @@ pub(crate) struct Served {
     kind: Kind,
     version: &'static str,
     pub(crate) schema: Schema,
+    /// The schema that also admits the shapes of earlier releases, where there are any.
+    relaxed: Option<Schema>,
     /// Reads what fits the schema.
     pub(crate) read: fn(Value) -> Result<Object, ReadError>,
+}
+
+impl Served {
+    /// The schema that admits the shapes of every supported Gateway API release.
+    pub(crate) fn schema_of_any_release(&self) -> &Schema {
+        self.relaxed.as_ref().unwrap_or(&self.schema)
+    }
 }
 
 /// A version of a kind; none for the core kinds, and for versions that are not served.
@@ -49,7 +58,8 @@ fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
         if version == "v1alpha2" {
             relax_to_v1alpha2(&mut schema);
         }
-        Served { kind, version, schema, read: |value| T::read(value).map(Into::into) }
+        let relaxed = earlier_releases::relaxed(kind, &schema);
+        Served { kind, version, schema, relaxed, read: |value| T::read(value).map(Into::into) }
     }
     let of_type = match kind {
         Kind::GatewayClass => of_type::<GatewayClass>,

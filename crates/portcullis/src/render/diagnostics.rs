@@ -142,6 +142,7 @@ pub(super) mod tests {
             kind: Some("HTTPRoutes".to_owned()),
             namespace: None,
             name: Some("web".to_owned()),
+            targets: Vec::new(),
         }));
         let found = [diagnostic];
         assert_eq!(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{admission::admit, admission::rules, kind::Kind};
+use crate::{admission::admit_stored, admission::rules, kind::Kind};
 
 /// A kind, its spec, and the findings: `code path`.
 type Case = (Kind, Value, &'static [&'static str]);
@@ -15,7 +15,7 @@ fn check(cases: Vec<Case>, codes: &mut BTreeSet<&'static str>) {
             "apiVersion": kind.api_version(), "kind": kind.as_str(),
             "metadata": {"name": "x"}, "spec": spec,
         });
-        let found = admit(object).diagnostics;
+        let found = admit_stored(object).diagnostics;
         let listed: Vec<_> = found.iter().map(|d| format!("{} {}", d.rule.code, d.path)).collect();
         assert_eq!(listed, expected, "{kind} {spec}");
         codes.extend(found.iter().map(|finding| finding.rule.code));

@@ -1,0 +1,101 @@
+//! Hints for strings that do not match their pattern.
+
+use std::{net::IpAddr, ptr};
+
+use crate::{
+    patterns::{CORS_ORIGIN, DURATION, FQDN, GROUP, HOSTNAME, IP_ADDRESS, Pattern},
+    text::TextLimits,
+};
+
+/// What to change so that a value matches, where a common mistake explains it.
+pub(super) fn correction(limits: &TextLimits, value: &str) -> Option<String> {
+    let pattern = limits.pattern?;
+    let mut candidates = general(value).into_iter().chain(for_pattern(pattern, value));
+    let fitting = candidates.find_map(|(change, candidate)| {
+        let candidate =
+            candidate.filter(|candidate| !candidate.is_empty() && limits.check(candidate).is_ok())?;
+        Some(format!("{change}: {candidate}"))
+    });
+    fitting.or_else(|| other_field(pattern, value))
+}
+
+/// A change in words, and the value after it if the change applies.
+type Candidate = (&'static str, Option<String>);
+
+fn general(value: &str) -> [Candidate; 5] {
+    let lower = value.to_lowercase();
+    let is_port = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    let host = lower.rsplit_once(':').filter(|(_, port)| is_port(port)).map(|(host, _)| host);
+    let host_of_url = lower.split_once("://").and_then(|(_, rest)| rest.split(['/', ':']).next());
+    [
+        ("write it without capitals", Some(lower.clone())),
+        ("leave the port out", host.map(|host| host.trim_matches(['[', ']']).to_owned())),
+        ("remove the whitespace around it", Some(value.trim().to_owned())),
+        ("remove the last character", value.strip_suffix(['.', '/', ':']).map(str::to_owned)),
+        ("write the host alone", host_of_url.map(str::to_owned)),
+    ]
+}
+
+fn for_pattern(pattern: &Pattern, value: &str) -> Option<Candidate> {
+    if ptr::eq(pattern, &raw const DURATION) {
+        let is_number = value.bytes().all(|byte| byte.is_ascii_digit());
+        Some(("add a unit", is_number.then(|| format!("{value}s"))))
+    } else if ptr::eq(pattern, &raw const CORS_ORIGIN) {
+        Some(("add the scheme", Some(format!("https://{value}"))))
+    } else if ptr::eq(pattern, &raw const GROUP) {
+        Some(("leave the version out", value.split_once('/').map(|(group, _)| group.to_owned())))
+    } else {
+        None
+    }
+}
+
+/// The value is fine, in another field or in none.
+fn other_field(pattern: &Pattern, value: &str) -> Option<String> {
+    let is_name = FQDN.matches(value) && value.contains(|c: char| c.is_ascii_alphabetic());
+    if ptr::eq(pattern, &raw const IP_ADDRESS) && is_name {
+        Some(format!("for a hostname use fqdn in place of ip: fqdn: {{hostname: {value}, port: ...}}"))
+    } else if ptr::eq(pattern, &raw const FQDN) && value.parse::<IpAddr>().is_ok() {
+        Some(format!("for an address use ip in place of fqdn: ip: {{address: \"{value}\", port: ...}}"))
+    } else if ptr::eq(pattern, &raw const HOSTNAME) && value == "*" {
+        Some("to match every host, leave the field out".to_owned())
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::patterns::HEADER_NAME;
+
+    #[test]
+    fn a_common_mistake_has_its_remedy() {
+        let cases: [(&'static Pattern, &str, Option<&str>); 14] = [
+            (&HOSTNAME, "App.test", Some("write it without capitals: app.test")),
+            (&HOSTNAME, "app.test:8080", Some("leave the port out: app.test")),
+            (&HOSTNAME, "https://app.test/", Some("write the host alone: app.test")),
+            (&HOSTNAME, "app.test.", Some("remove the last character: app.test")),
+            (&HOSTNAME, "app.test ", Some("remove the whitespace around it: app.test")),
+            (&HOSTNAME, "*", Some("to match every host, leave the field out")),
+            (&HOSTNAME, "a_b.test", None),
+            (&HEADER_NAME, "X-Id:", Some("remove the last character: X-Id")),
+            (&DURATION, "30", Some("add a unit: 30s")),
+            (&CORS_ORIGIN, "app.test", Some("add the scheme: https://app.test")),
+            (&GROUP, "gateway.envoyproxy.io/v1alpha1", Some("leave the version out: gateway.envoyproxy.io")),
+            (
+                &IP_ADDRESS,
+                "localhost",
+                Some("for a hostname use fqdn in place of ip: fqdn: {hostname: localhost, port: ...}"),
+            ),
+            (&IP_ADDRESS, "10.0.0.256", None),
+            (
+                &FQDN,
+                "fd00::a",
+                Some("for an address use ip in place of fqdn: ip: {address: \"fd00::a\", port: ...}"),
+            ),
+        ];
+        for (pattern, value, expected) in cases {
+            assert_eq!(correction(&TextLimits::NONE.pattern(pattern), value).as_deref(), expected, "{value}");
+        }
+    }
+}

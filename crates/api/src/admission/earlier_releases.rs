@@ -1,0 +1,172 @@
+//! Converts `sessionPersistence` from the shape of Gateway API v1.4 to v1.6 into that of v1.7.
+//!
+//! It runs after validation, so errors name the fields as they were written.
+
+use serde_json::{Map, Value, json};
+
+use super::{Findings, rules::FIELD_REMOVED};
+use crate::{diagnostic::Diagnostic, field_path::FieldPath, header::HeaderName, kind::Kind};
+
+/// Converts a valid object in place, and warns of each field that is lost.
+pub(super) fn convert(kind: Kind, object: &mut Value, findings: &mut Findings) {
+    if !matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) {
+        return;
+    }
+    let rules = object.get_mut("spec").and_then(|spec| spec.get_mut("rules")).and_then(Value::as_array_mut);
+    for (index, rule) in rules.into_iter().flatten().enumerate() {
+        let Some(Value::Object(session)) = rule.get_mut("sessionPersistence") else { continue };
+        let path = FieldPath::of("spec").field("rules").index(index).field("sessionPersistence");
+        for (field, why) in convert_session(session) {
+            findings.push(Diagnostic::new(
+                &FIELD_REMOVED,
+                path.field(field),
+                format!("{field} has no effect: {why}"),
+            ));
+        }
+    }
+}
+
+/// Returns the fields that are lost, each with the reason.
+fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'static str)> {
+    let mut lost = Vec::new();
+    if session.remove("idleTimeout").is_some() {
+        lost.push(("idleTimeout", "it was removed in Gateway API v1.6"));
+    }
+    let (name, config) = (session.remove("sessionName"), session.remove("cookieConfig"));
+    if session.contains_key("cookie") || session.contains_key("header") {
+        let why = "cookie and header replace it since Gateway API v1.7";
+        lost.extend(name.map(|_| ("sessionName", why)));
+        lost.extend(config.map(|_| ("cookieConfig", why)));
+        return lost;
+    }
+    let (is_named, name) = (name.is_some(), name.and_then(|name| HeaderName::new(name.as_str()?).ok()));
+    if is_named && name.is_none() {
+        lost.push(("sessionName", "it is not a valid name for a cookie or header"));
+    }
+    let name = name.as_ref().map(HeaderName::as_str);
+    if session.get("type").is_some_and(|session_type| session_type == "Header") {
+        lost.extend(config.map(|_| ("cookieConfig", "the type is Header")));
+        session.extend(name.map(|name| ("header".to_owned(), json!({"name": name}))));
+    } else {
+        let lifetime = config.as_ref().and_then(|config| config.get("lifetimeType")?.as_str());
+        let cookie = json!({"name": name, "path": "/", "lifetimeType": lifetime.unwrap_or("Session")});
+        session.insert("cookie".to_owned(), cookie);
+    }
+    lost
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Object, admit, admit_stored};
+
+    fn object(kind: &str, spec: &Value) -> Value {
+        json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec})
+    }
+
+    /// The session as it is read, and `code last-field` of each finding.
+    fn read_session(kind: &str, session: &Value) -> (Option<Value>, Vec<String>) {
+        let admitted = admit(object(kind, &json!({"rules": [{"sessionPersistence": session}]})));
+        let session = admitted.object.map(|object| match object {
+            Object::HttpRoute(route) => json!(route.spec.rules[0].session_persistence),
+            Object::GrpcRoute(route) => json!(route.spec.rules[0].session_persistence),
+            other => panic!("{other:?}"),
+        });
+        let found = admitted.diagnostics.iter().map(|found| {
+            format!("{} {}", found.rule.code, found.path.to_string().rsplit('.').next().unwrap())
+        });
+        (session, found.collect())
+    }
+
+    #[test]
+    fn every_shape_of_session_persistence_is_read() {
+        let unnamed = json!({"type": "Cookie", "cookie": {"path": "/", "lifetimeType": "Session"}});
+        let named =
+            json!({"type": "Cookie", "cookie": {"name": "cart", "path": "/", "lifetimeType": "Session"}});
+        let permanent = json!({"type": "Cookie", "absoluteTimeout": "1h", "cookie": {"path": "/", "lifetimeType": "Permanent"}});
+        let header = json!({"type": "Header", "header": {"name": "x-cart"}});
+        let unnamed_header = json!({"type": "Header"});
+        let cases: [(Value, &Value, &[&str]); 12] = [
+            (json!({}), &unnamed, &[]),
+            (json!({"type": "Cookie", "sessionName": "cart"}), &named, &[]),
+            (json!({"sessionName": "cart", "cookieConfig": {}}), &named, &[]),
+            (
+                json!({"absoluteTimeout": "1h", "cookieConfig": {"lifetimeType": "Permanent"}}),
+                &permanent,
+                &[],
+            ),
+            (json!({"type": "Header", "sessionName": "x-cart"}), &header, &[]),
+            (json!({"type": "Header"}), &unnamed_header, &[]),
+            (json!({"cookie": {"name": "cart"}}), &named, &[]),
+            (header.clone(), &header, &[]),
+            (json!({"sessionName": "cart", "idleTimeout": "5m"}), &named, &["PC0260 idleTimeout"]),
+            (json!({"sessionName": "my cart"}), &unnamed, &["PC0260 sessionName"]),
+            (json!({"sessionName": "old", "cookie": {"name": "cart"}}), &named, &["PC0260 sessionName"]),
+            (json!({"type": "Header", "cookieConfig": {}}), &unnamed_header, &["PC0260 cookieConfig"]),
+        ];
+        for kind in ["HTTPRoute", "GRPCRoute"] {
+            for (written, expected, findings) in &cases {
+                let (session, found) = read_session(kind, written);
+                assert_eq!(session.as_ref(), Some(*expected), "{kind} {written}");
+                assert_eq!(found, *findings, "{kind} {written}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_session_that_no_release_admits_is_rejected_where_it_is_written() {
+        for (written, place) in [
+            (json!({"cookieConfig": {"lifetimeType": "Permanent"}}), "sessionPersistence"),
+            (json!({"cookieConfig": {"lifetimeType": "Forever"}}), "lifetimeType"),
+            (json!({"sessionName": "a".repeat(129)}), "sessionName"),
+            (json!({"idleTimeout": "soon"}), "idleTimeout"),
+            (json!({"type": "Header", "cookie": {}}), "sessionPersistence"),
+        ] {
+            let (session, found) = read_session("HTTPRoute", &written);
+            assert_eq!((session, found.len()), (None, 1), "{written}: {found:?}");
+            assert!(found[0].ends_with(place), "{written}: {found:?}");
+        }
+    }
+
+    fn set_header(value: &str) -> Value {
+        let modifier = json!({"set": [{"name": "a", "value": value}]});
+        let filter = json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": modifier});
+        json!({"rules": [{"filters": [filter]}]})
+    }
+
+    fn policy(mut validation: Value) -> Value {
+        validation["hostname"] = json!("a.test");
+        let targets = json!([{"group": "", "kind": "Service", "name": "a"}]);
+        object("BackendTLSPolicy", &json!({"targetRefs": targets, "validation": validation}))
+    }
+
+    #[test]
+    fn values_that_only_earlier_crds_admit_are_read() {
+        let cors = json!([{"type": "CORS", "cors": {"allowHeaders": ["*", "authorization"]}}]);
+        let backend = json!({"name": "a", "port": 80, "filters": cors});
+        for written in [
+            object("HTTPRoute", &json!({"rules": []})),
+            object("HTTPRoute", &json!({"rules": [{"retry": {"codes": [503, 503]}}]})),
+            object("HTTPRoute", &json!({"rules": [{"filters": cors, "backendRefs": [backend]}]})),
+            object(
+                "HTTPRoute",
+                &json!({"rules": [{"matches": [{"headers": [{"name": "a", "value": "b  c"}]}]}]}),
+            ),
+            object("HTTPRoute", &set_header("default-src 'self';  img-src *")),
+            object("GRPCRoute", &set_header("caf\u{e9}")),
+            policy(json!({"caCertificateRefs": [], "wellKnownCACertificates": "System"})),
+        ] {
+            let admitted = admit(written.clone());
+            assert!(admitted.object.is_some() && admitted.diagnostics.is_empty(), "{written}: {admitted:?}");
+            assert_eq!(admit_stored(written.clone()).object, None, "v1.7 rejects {written}");
+        }
+    }
+
+    #[test]
+    fn values_that_cannot_be_served_stay_rejected() {
+        let routes = ["a\r\nb: c", "a\n", " a", "a\0"].map(|value| object("HTTPRoute", &set_header(value)));
+        for written in routes.into_iter().chain([policy(json!({"caCertificateRefs": []}))]) {
+            assert_eq!(admit(written.clone()).object, None, "{written}");
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 admit.
+//!
+//! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a TLS
+//! listener without `tls`, its rule holds for all. `admission::earlier_releases` converts what is admitted here.
+
+use std::sync::Arc;
+
+use super::{Field, Schema, Shape, Unique};
+use crate::{
+    cel::sessions, duration::Duration, kind::Kind, route::MAX_RULES, session_persistence::CookieLifetime,
+};
+
+/// The relaxed schema of a kind; none if the current one serves for every release.
+pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
+    let relax: fn(&mut Schema) = match kind {
+        Kind::HttpRoute => http_route,
+        Kind::GrpcRoute => route,
+        Kind::BackendTlsPolicy => backend_tls_policy,
+        _ => return None,
+    };
+    let mut schema = current.clone();
+    relax(&mut schema);
+    Some(schema)
+}
+
+fn route(schema: &mut Schema) {
+    relax_patterns(schema);
+    change(schema, &["spec", "rules", "sessionPersistence"], session_persistence);
+}
+
+fn http_route(schema: &mut Schema) {
+    route(schema);
+    // v1.4 admits `rules: []`, which matches no request.
+    change(schema, &["spec", "rules"], |rules| rules.items(0, MAX_RULES));
+    // Until v1.5 a code may be repeated.
+    change(schema, &["spec", "rules", "retry", "codes"], |codes| codes.unique(Unique::Nothing));
+    // v1.4 admits `*` beside other headers.
+    for filters in [&["spec", "rules", "filters"][..], &["spec", "rules", "backendRefs", "filters"]] {
+        change(schema, &[filters, &["cors", "allowHeaders"]].concat(), |mut headers| {
+            headers.schema.rules.clear();
+            headers
+        });
+    }
+}
+
+/// Until v1.6 an empty `caCertificateRefs` counts as absent.
+fn backend_tls_policy(schema: &mut Schema) {
+    change(schema, &["spec", "validation", "caCertificateRefs"], |references| {
+        references.list(|list| list.min_items = 0)
+    });
+    change(schema, &["spec", "validation"], |mut validation| {
+        validation.schema.rules = vec![&crate::cel::policies::ONE_NON_EMPTY_CA_SOURCE];
+        validation
+    });
+}
+
+/// `sessionName` and `cookieConfig` exist until v1.6, `idleTimeout` until v1.5.
+fn session_persistence(mut session: Field) -> Field {
+    if let Shape::Object(fields) = &mut session.schema.shape {
+        let cookie_config = Schema::object(vec![Field::of::<Option<CookieLifetime>>("lifetimeType")], &[]);
+        fields.extend([
+            Field::of::<Option<Arc<str>>>("sessionName").max_length(128),
+            Field::of::<Option<Duration>>("idleTimeout"),
+            Field::optionally("cookieConfig", cookie_config),
+        ]);
+    }
+    session.schema.rules = sessions::SESSION_PERSISTENCE_OF_ANY_RELEASE.to_vec();
+    session
+}
+
+fn relax_patterns(schema: &mut Schema) {
+    match &mut schema.shape {
+        Shape::Object(fields) => fields.iter_mut().for_each(|field| relax_patterns(&mut field.schema)),
+        Shape::List(list) => relax_patterns(&mut list.items),
+        Shape::Text(text) => text.limits = text.limits.relaxed(),
+        _ => {}
+    }
+}
+
+fn change(schema: &mut Schema, path: &[&str], change: impl FnOnce(Field) -> Field) {
+    let field = schema.field_mut(path);
+    debug_assert!(field.is_some(), "{path:?}");
+    if let Some(field) = field {
+        *field = change(field.clone());
+    }
+}

@@ -1,0 +1,249 @@
+//! Objects of kinds that are not read, and what they target.
+//!
+//! Another implementation's policy may protect what it targets, so it is never just a note (semantics §4, rule 6).
+//! Admission sees one object at a time and warns of every such policy; [`check_targets`] then keeps the warning where a
+//! target exists.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::{
+    admission::rules::{KIND_NOT_READ, KIND_WITHOUT_EFFECT, POLICY_NOT_READ},
+    diagnostic::Diagnostic,
+    kind::Kind,
+    label_selector::LabelSelector,
+    names::ObjectKey,
+    object::Object,
+};
+
+/// Targets that a message names at most.
+const NAMED_TARGETS: usize = 5;
+/// Labels of a Gateway's pods (GEP-1762, and Istio's earlier name), by which workload selectors find it.
+const GATEWAY_LABELS: [&str; 2] = ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"];
+
+/// What an object of a kind that is not read attaches to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Target {
+    /// One object.
+    Named(ObjectKey),
+    /// The objects of a kind that have certain labels.
+    Selected {
+        /// Their kind.
+        kind: Kind,
+        /// Their namespace; none if they may be in any.
+        namespace: Option<String>,
+        /// The label selector, as JSON.
+        selector: String,
+    },
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Named(key) => key.fmt(f),
+            Self::Selected { kind, .. } => write!(f, "{kind} objects by label"),
+        }
+    }
+}
+
+/// The targets in `spec.target*`, `spec.parentRef*` and workload selectors, as far as they are of kinds that are served.
+pub(crate) fn targets(object: &Map<String, Value>) -> Vec<Target> {
+    let namespace =
+        object.get("metadata").and_then(|metadata| text(metadata, "namespace")).unwrap_or("default");
+    let mut targets = Vec::new();
+    for (field, value) in object.get("spec").and_then(Value::as_object).into_iter().flatten() {
+        let entries = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter();
+        match field.as_str() {
+            "parentRef" | "parentRefs" => {
+                targets.extend(entries.filter_map(|entry| reference(entry, Some("Gateway"), namespace)));
+            }
+            "selector" | "workloadSelector" => targets.extend(gateway_of_pods(value, namespace)),
+            field if field.starts_with("target") => {
+                targets.extend(entries.filter_map(|entry| reference(entry, None, namespace)));
+            }
+            _ => {}
+        }
+    }
+    targets
+}
+
+fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
+    value.get(field)?.as_str().filter(|text| !text.is_empty())
+}
+
+/// A reference by name or, without one, by labels. An absent group is taken for the kind's own.
+fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
+    let name = text(entry, "kind").or(default_kind)?;
+    let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(name))?;
+    let is_own_group = text(entry, "group").is_none_or(|group| group == kind.group() || group == "core");
+    if !is_own_group || !carries_traffic(kind) {
+        return None;
+    }
+    let namespace = text(entry, "namespace").unwrap_or(namespace);
+    Some(match text(entry, "name") {
+        Some(name) => Target::Named(ObjectKey::new(kind, namespace, name)),
+        None => Target::Selected {
+            kind,
+            namespace: (kind.is_namespaced() && entry.get("namespaces").is_none())
+                .then(|| namespace.to_owned()),
+            selector: entry.get("selector").unwrap_or(entry).to_string(),
+        },
+    })
+}
+
+fn carries_traffic(kind: Kind) -> bool {
+    use Kind::{Backend, Gateway, GatewayClass, ListenerSet, Namespace, Service};
+    kind.is_route() || matches!(kind, GatewayClass | Gateway | ListenerSet | Service | Backend | Namespace)
+}
+
+fn gateway_of_pods(selector: &Value, namespace: &str) -> Option<Target> {
+    let labels = selector.get("matchLabels").or_else(|| selector.get("labels"))?;
+    let name = GATEWAY_LABELS.iter().find_map(|label| text(labels, label))?;
+    Some(Target::Named(ObjectKey::new(Kind::Gateway, namespace, name)))
+}
+
+/// Adds an object's targets to the diagnostic that says its kind is not read, and makes a note a warning.
+pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic {
+    let targets = object.as_object().map(targets).unwrap_or_default();
+    if targets.is_empty() || ![&KIND_NOT_READ, &KIND_WITHOUT_EFFECT].contains(&diagnostic.rule) {
+        return diagnostic;
+    }
+    let rule = if diagnostic.rule == &KIND_NOT_READ { &POLICY_NOT_READ } else { diagnostic.rule };
+    Diagnostic { rule, message: no_effect_on(&diagnostic.message, &targets), ..diagnostic }
+}
+
+const NO_EFFECT_ON: &str = ", so it has no effect on ";
+
+fn no_effect_on(not_read: &str, targets: &[impl ToString]) -> String {
+    let names: Vec<String> = targets.iter().take(NAMED_TARGETS).map(ToString::to_string).collect();
+    let more = if targets.len() > NAMED_TARGETS { " and others" } else { "" };
+    format!("{not_read}{NO_EFFECT_ON}{}{more}", names.join(", "))
+}
+
+/// Makes each warning about a policy that is not read name those of its targets that are among `objects`. If there are
+/// none, it becomes a note.
+pub fn check_targets<'a>(
+    diagnostics: &mut [Diagnostic],
+    objects: impl Iterator<Item = (&'a ObjectKey, &'a Object)>,
+) {
+    let mut policies = diagnostics.iter_mut().filter(|found| found.rule == &POLICY_NOT_READ).peekable();
+    if policies.peek().is_none() {
+        return;
+    }
+    let mut index = Index::new();
+    for (key, object) in objects {
+        index.entry(key.kind).or_default().insert(key, object);
+    }
+    for policy in policies {
+        let targets = policy.document.iter().flat_map(|document| &document.targets);
+        let mut found: Vec<&ObjectKey> = targets.flat_map(|target| find(target, &index)).collect();
+        found.sort();
+        found.dedup();
+        let not_read = policy.message.split(NO_EFFECT_ON).next().unwrap_or_default().to_owned();
+        (policy.rule, policy.message) = match found.is_empty() {
+            true => (&KIND_NOT_READ, not_read),
+            false => (&POLICY_NOT_READ, no_effect_on(&not_read, &found)),
+        };
+    }
+}
+
+type Index<'a> = BTreeMap<Kind, BTreeMap<&'a ObjectKey, &'a Object>>;
+
+/// The first objects that a target stands for. A selector that cannot be read selects all.
+fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
+    match target {
+        Target::Named(key) => index
+            .get(&key.kind)
+            .and_then(|objects| objects.get_key_value(key))
+            .map(|(key, _)| *key)
+            .into_iter()
+            .collect(),
+        Target::Selected { kind, namespace, selector } => {
+            let selector = serde_json::from_str::<Value>(selector).ok();
+            let selector =
+                selector.and_then(|json| LabelSelector::deserialize(json).ok()).unwrap_or_default();
+            let no_labels = BTreeMap::new();
+            let selected = index.get(kind).into_iter().flatten().filter(|(key, object)| {
+                namespace.as_deref().is_none_or(|namespace| *key.namespace == *namespace)
+                    && selector
+                        .matches(object.metadata().labels.as_ref().unwrap_or(&no_labels))
+                        .unwrap_or(true)
+            });
+            selected.map(|(key, _)| *key).take(NAMED_TARGETS + 1).collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::admit;
+
+    /// What is said of a policy with this spec, beside a Gateway `web` and a labelled HTTPRoute `admin`.
+    fn finding(spec: &Value) -> String {
+        let ours = |kind: &str, metadata: Value, spec: Value| {
+            let api_version = "gateway.networking.k8s.io/v1";
+            let object =
+                admit(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}));
+            (object.key.unwrap(), object.object.unwrap())
+        };
+        let listeners = json!([{"name": "http", "protocol": "HTTP", "port": 80}]);
+        let objects = BTreeMap::from([
+            ours("Gateway", json!({"name": "web"}), json!({"gatewayClassName": "c", "listeners": listeners})),
+            ours("HTTPRoute", json!({"name": "admin", "labels": {"auth": "on"}}), json!({})),
+        ]);
+        let policy =
+            json!({"apiVersion": "example.com/v1", "kind": "Auth", "metadata": {"name": "p"}, "spec": spec});
+        let mut found = admit(policy).diagnostics;
+        check_targets(&mut found, objects.iter());
+        found.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_policy_that_targets_something_served_is_a_warning() {
+        let (gateway, route) = ("Gateway/default/web", "HTTPRoute/default/admin");
+        let group = "gateway.networking.k8s.io";
+        let exists = json!([{"key": "auth", "operator": "Exists"}]);
+        for (spec, target) in [
+            (json!({"targetRef": {"group": group, "kind": "Gateway", "name": "web"}}), gateway),
+            (
+                json!({"targetRefs": [{"kind": "Gateway", "name": "gone"}, {"kind": "HTTPRoute", "name": "admin"}]}),
+                route,
+            ),
+            (json!({"targetSelectors": [{"kind": "HTTPRoute", "matchLabels": {"auth": "on"}}]}), route),
+            (json!({"targetSelectors": [{"kind": "HTTPRoute", "matchExpressions": exists}]}), route),
+            (json!({"targetSelectors": [{"kind": "HTTPRoute", "matchLabels": "unreadable"}]}), route),
+            (json!({"parentRefs": [{"name": "web"}]}), gateway),
+            (
+                json!({"selector": {"matchLabels": {"gateway.networking.k8s.io/gateway-name": "web"}}}),
+                gateway,
+            ),
+        ] {
+            let expected =
+                "warning[PC0261] Auth/p kind: Auth of group example.com is not read, so it has no effect on";
+            assert_eq!(finding(&spec), format!("{expected} {target}"), "{spec}");
+        }
+    }
+
+    #[test]
+    fn an_object_that_targets_nothing_served_is_a_note() {
+        for spec in [
+            json!({}),
+            json!({"targetRef": {"kind": "Deployment", "name": "web"}}),
+            json!({"targetRef": {"group": "networking.istio.io", "kind": "Gateway", "name": "web"}}),
+            json!({"targetRef": {"kind": "Gateway", "name": "web", "namespace": "other"}}),
+            json!({"targetSelectors": [{"kind": "HTTPRoute", "matchLabels": {"auth": "off"}}]}),
+            json!({"target": {"name": "web"}}),
+        ] {
+            assert_eq!(
+                finding(&spec),
+                "info[PC0201] Auth/p kind: Auth of group example.com is not read",
+                "{spec}"
+            );
+        }
+    }
+}
