@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::sign::CertifiedKey;
-use rustls_pki_types::pem::PemObject;
+use rustls::sign::{CertifiedKey, SigningKey};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::public_key::PublicKey;
 
-use crate::{HostPattern, Origin};
+use crate::{HostPattern, KeyType, Origin, PemMistake, pem};
 
 /// A certificate chain and the key of its leaf, which fit each other.
 #[derive(Clone)]
@@ -29,8 +29,8 @@ pub enum CertificateError {
     /// There is no PEM block of a certificate.
     #[error("holds no PEM certificate")]
     NoCertificate,
-    /// A certificate of the chain does not parse.
-    #[error("certificate {0} of the chain is malformed")]
+    /// The certificate with this index, from 0, does not parse. Messages count from 1.
+    #[error("certificate {} of the chain is malformed or truncated", .0 + 1)]
     MalformedCertificate(usize),
     /// There is no PEM block of a private key.
     #[error("holds no PEM private key")]
@@ -41,6 +41,21 @@ pub enum CertificateError {
     /// Leaf and key belong to different pairs.
     #[error("the private key does not belong to the leaf certificate")]
     KeyMismatch,
+    /// There is something else in place of the PEM chain.
+    #[error("tls.crt holds no PEM certificate: {0}")]
+    NotCertificate(PemMistake),
+    /// There is something else in place of the PEM key.
+    #[error("tls.key holds no usable PEM private key: {0}")]
+    NotKey(PemMistake),
+    /// The key belongs to the certificate with this index, from 0, which is not the first.
+    #[error("the chain is out of order: the private key belongs to certificate {} of it, which must come first", .0 + 1)]
+    LeafNotFirst(usize),
+    /// The leaf has an RSA key of this many bits, which is too few or too many.
+    #[error("its RSA key has {0} bits, and 2048 to 8192 are supported")]
+    RsaKeySize(usize),
+    /// The leaf's elliptic curve point is compressed, which TLS has deprecated (RFC 8422 §5.1.2).
+    #[error("the leaf certificate has a compressed EC public key, which TLS clients reject")]
+    CompressedKey,
 }
 
 impl Certificate {
@@ -52,7 +67,8 @@ impl Certificate {
     /// When either is missing or malformed, or they do not fit.
     pub fn parse(origin: Origin, chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
         let chain = parse_chain(chain)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| CertificateError::NoKey)?;
+        let missing = || pem::mistake(key).map_or(CertificateError::NoKey, CertificateError::NotKey);
+        let key = pem::private_key(key).ok_or_else(missing)?.ok_or(CertificateError::UnsupportedKey)?;
         Certificate::from_der(origin, chain, key)
     }
 
@@ -65,28 +81,20 @@ impl Certificate {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Certificate, CertificateError> {
-        if chain.is_empty() {
-            return Err(CertificateError::NoCertificate);
-        }
-        let signer = default_provider()
-            .key_provider
-            .load_private_key(key.clone_key())
-            .map_err(|_| CertificateError::UnsupportedKey)?;
-        let mut names = Vec::new();
-        let mut not_after = i64::MAX;
-        for (index, der) in chain.iter().enumerate() {
-            let (_, parsed) =
-                X509Certificate::from_der(der).map_err(|_| CertificateError::MalformedCertificate(index))?;
-            not_after = not_after.min(parsed.validity().not_after.timestamp());
-            if index == 0 {
-                names = dns_names(&parsed);
-            }
-        }
+        let parse = |(index, der): (usize, _)| match X509Certificate::from_der(der) {
+            Ok((_, parsed)) => Ok(parsed),
+            Err(_) => Err(CertificateError::MalformedCertificate(index)),
+        };
+        let parsed: Vec<_> =
+            chain.iter().map(AsRef::as_ref).enumerate().map(parse).collect::<Result<_, _>>()?;
+        let leaf = parsed.first().ok_or(CertificateError::NoCertificate)?;
+        let signer = default_provider().key_provider.load_private_key(key.clone_key());
+        let signer = signer.map_err(|_| unsupported(leaf).unwrap_or(CertificateError::UnsupportedKey))?;
+        check_pair(&parsed, &*signer)?;
+        let names = dns_names(leaf);
+        let not_after =
+            parsed.iter().map(|one| one.validity().not_after.timestamp()).min().unwrap_or(i64::MAX);
         let certified = CertifiedKey::new(chain, signer);
-        match certified.keys_match() {
-            Ok(()) | Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::Unknown)) => {}
-            Err(_) => return Err(CertificateError::KeyMismatch),
-        }
         Ok(Certificate { origin, key: Arc::new(certified), key_der: Arc::new(key), names, not_after })
     }
 
@@ -112,6 +120,22 @@ impl Certificate {
     #[must_use]
     pub fn certified_key(&self) -> &Arc<CertifiedKey> {
         &self.key
+    }
+
+    /// The kind of its key.
+    #[must_use]
+    pub fn key_type(&self) -> KeyType {
+        use rustls::SignatureScheme::{
+            ECDSA_NISTP256_SHA256, ECDSA_NISTP384_SHA384, ECDSA_NISTP521_SHA512, ED25519,
+        };
+        let types = [
+            (ECDSA_NISTP256_SHA256, KeyType::P256),
+            (ECDSA_NISTP384_SHA384, KeyType::P384),
+            (ECDSA_NISTP521_SHA512, KeyType::P521),
+            (ED25519, KeyType::Ed25519),
+        ];
+        let found = types.into_iter().find(|(scheme, _)| self.key.key.choose_scheme(&[*scheme]).is_some());
+        found.map_or(KeyType::Rsa, |(_, key_type)| key_type)
     }
 
     /// The private key in DER: for engines in other processes, and for nothing that people see.
@@ -143,12 +167,37 @@ fn is_sequence(der: &[u8]) -> bool {
     }
 }
 
-fn parse_chain(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    let mut chain = Vec::new();
-    for item in CertificateDer::pem_slice_iter(pem) {
-        chain.push(item.map_err(|_| CertificateError::MalformedCertificate(chain.len()))?);
+fn parse_chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+    let chain = pem::certificates(text).map_err(CertificateError::MalformedCertificate)?;
+    if chain.is_empty() {
+        return Err(
+            pem::mistake(text).map_or(CertificateError::NoCertificate, CertificateError::NotCertificate)
+        );
     }
-    if chain.is_empty() { Err(CertificateError::NoCertificate) } else { Ok(chain) }
+    Ok(chain)
+}
+
+/// Compares the public keys here, since rustls cannot parse an X.509 v1 certificate and would report a mismatch.
+fn check_pair(chain: &[X509Certificate<'_>], key: &dyn SigningKey) -> Result<(), CertificateError> {
+    let Some(public) = key.public_key() else { return Ok(()) };
+    match chain.iter().position(|certificate| certificate.public_key().raw == public.as_ref()) {
+        Some(0) => Ok(()),
+        Some(index) => Err(CertificateError::LeafNotFirst(index)),
+        None => Err(chain.first().and_then(unsupported).unwrap_or(CertificateError::KeyMismatch)),
+    }
+}
+
+/// Why no private key would do for a leaf, where its public key tells.
+fn unsupported(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
+    match leaf.public_key().parsed().ok()? {
+        PublicKey::RSA(key) if !(2048..=8192).contains(&key.key_size()) => {
+            Some(CertificateError::RsaKeySize(key.key_size()))
+        }
+        PublicKey::EC(point) if matches!(point.data().first(), Some(2 | 3)) => {
+            Some(CertificateError::CompressedKey)
+        }
+        _ => None,
+    }
 }
 
 fn dns_names(leaf: &X509Certificate<'_>) -> Vec<HostPattern> {
@@ -185,7 +234,97 @@ impl fmt::Debug for Certificate {
 
 #[cfg(test)]
 mod tests {
+    use rcgen::{CertificateParams, KeyPair};
+
     use super::*;
+    use crate::{CipherSuite, SignatureScheme, TlsOptions, TlsVersion};
+
+    fn pair(algorithm: &'static rcgen::SignatureAlgorithm) -> (String, String) {
+        let key = KeyPair::generate_for(algorithm).unwrap();
+        let certificate =
+            CertificateParams::new(vec!["a.test".to_owned()]).unwrap().self_signed(&key).unwrap();
+        (certificate.pem(), key.serialize_pem())
+    }
+
+    fn parse(chain: &str, key: &str) -> Result<Certificate, CertificateError> {
+        let origin = Origin { kind: "Secret".into(), namespace: "n".into(), name: "site".into() };
+        Certificate::parse(origin, chain.as_bytes(), key.as_bytes())
+    }
+
+    #[test]
+    fn a_chain_that_is_pasted_together_keeps_its_intermediate() {
+        let [(leaf, key), (middle, _)] = [(); 2].map(|()| pair(&rcgen::PKCS_ECDSA_P256_SHA256));
+        let clean = parse(&format!("{leaf}{middle}"), &key).unwrap();
+        assert_eq!(clean.certified_key().cert.len(), 2);
+        let all = format!("{}{}{middle}", key.trim_end(), leaf.trim_end());
+        assert_eq!(parse(&all, &all).as_ref(), Ok(&clean));
+        assert_eq!(parse(&format!("\u{feff}{leaf}{middle}"), &format!("\u{feff}{key}")), Ok(clean));
+    }
+
+    #[test]
+    fn a_rejection_names_the_true_cause() {
+        let [(leaf, key), (other, other_key)] = [(); 2].map(|()| pair(&rcgen::PKCS_ECDSA_P256_SHA256));
+        let cut = format!("{leaf}{}", &other[..100]);
+        for (chain, key, expected) in [
+            (&leaf, &other_key, CertificateError::KeyMismatch),
+            (&format!("{other}{leaf}"), &key, CertificateError::LeafNotFirst(1)),
+            (&cut, &key, CertificateError::MalformedCertificate(1)),
+            (&key, &leaf, CertificateError::NotCertificate(PemMistake::PrivateKey)),
+            (&leaf, &leaf, CertificateError::NotKey(PemMistake::Certificate)),
+            (
+                &leaf,
+                &key.replace("PRIVATE", "ENCRYPTED PRIVATE"),
+                CertificateError::NotKey(PemMistake::Encrypted),
+            ),
+            (&leaf, &key[..60].to_owned(), CertificateError::UnsupportedKey),
+        ] {
+            assert_eq!(parse(chain, key), Err(expected));
+        }
+    }
+
+    /// Signatures are not verified here, so the version can be changed in place.
+    #[test]
+    fn a_certificate_of_version_1_belongs_to_its_key() {
+        let (leaf, key) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
+        let v3 = parse(&leaf, &key).unwrap();
+        let mut der = v3.certified_key().cert[0].to_vec();
+        let version = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap() + 4;
+        der[version] = 0;
+        let v1 = Certificate::from_der(v3.origin().clone(), vec![der.into()], v3.private_key().clone_key());
+        assert_eq!(v1.map(|v1| v1.key_type()), Ok(KeyType::P256));
+    }
+
+    #[test]
+    fn a_key_needs_a_signature_algorithm_and_below_tls_1_3_a_cipher() {
+        let key_type = |algorithm| {
+            let (leaf, key) = pair(algorithm);
+            parse(&leaf, &key).unwrap().key_type()
+        };
+        assert_eq!(key_type(&rcgen::PKCS_ECDSA_P384_SHA384), KeyType::P384);
+        assert_eq!(key_type(&rcgen::PKCS_ECDSA_P521_SHA512), KeyType::P521);
+        assert_eq!(key_type(&rcgen::PKCS_ED25519), KeyType::Ed25519);
+        let usual = TlsOptions::default;
+        let rsa_suite = || vec![CipherSuite::EcdheRsaAes128GcmSha256];
+        let pkcs1 = || vec![SignatureScheme::RsaPkcs1Sha256];
+        for (key, options, expected) in [
+            (KeyType::P384, usual(), true),
+            (KeyType::P521, usual(), false),
+            (KeyType::P256, TlsOptions { cipher_suites: rsa_suite(), ..usual() }, true),
+            (
+                KeyType::P256,
+                TlsOptions { cipher_suites: rsa_suite(), max_version: TlsVersion::V1_2, ..usual() },
+                false,
+            ),
+            (KeyType::Rsa, TlsOptions { signature_schemes: pkcs1(), ..usual() }, true),
+            (
+                KeyType::Rsa,
+                TlsOptions { signature_schemes: pkcs1(), min_version: TlsVersion::V1_3, ..usual() },
+                false,
+            ),
+        ] {
+            assert_eq!(key.can_serve(&options), expected, "{key} {options:?}");
+        }
+    }
 
     #[test]
     fn a_staple_is_one_sequence_from_end_to_end() {

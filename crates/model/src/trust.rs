@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::x509::X509Version;
 
-use crate::Origin;
+use crate::{Origin, PemMistake, pem};
 
 /// The CA certificates that one object holds: at least one, each of them well formed.
 #[derive(Clone, PartialEq, Eq)]
@@ -34,8 +33,11 @@ pub enum CaError {
     /// There is no PEM block of a certificate.
     #[error("holds no PEM certificate")]
     NoCertificate,
-    /// A certificate does not parse.
-    #[error("certificate {0} is malformed")]
+    /// There is something else in place of PEM certificates.
+    #[error("holds no PEM certificate: {0}")]
+    NotCertificate(PemMistake),
+    /// The certificate with this index, from 0, does not parse. Messages count from 1.
+    #[error("certificate {} is malformed or truncated", .0 + 1)]
     Malformed(usize),
 }
 
@@ -45,9 +47,9 @@ impl CaBundle {
     /// # Errors
     /// When there is none, or one is malformed.
     pub fn parse(origin: Origin, pem: &[u8]) -> Result<CaBundle, CaError> {
-        let mut certificates = Vec::new();
-        for item in CertificateDer::pem_slice_iter(pem) {
-            certificates.push(item.map_err(|_| CaError::Malformed(certificates.len()))?);
+        let certificates = pem::certificates(pem).map_err(CaError::Malformed)?;
+        if certificates.is_empty() {
+            return Err(pem::mistake(pem).map_or(CaError::NoCertificate, CaError::NotCertificate));
         }
         CaBundle::from_der(origin, certificates)
     }
@@ -206,6 +208,15 @@ mod tests {
         assert_eq!(parse(broken).unwrap_err(), CaError::Malformed(0));
         assert_eq!(parse(&format!("{good}{broken}")).unwrap_err(), CaError::Malformed(1));
         assert_eq!(parse(&format!("text\n{good}{good}")).unwrap().certificates.len(), 2);
+    }
+
+    #[test]
+    fn a_bundle_that_is_pasted_together_keeps_every_ca() {
+        let [one, two] = [(); 2].map(|()| certificate(IsCa::Ca(BasicConstraints::Unconstrained)));
+        let bundle = parse(&format!("\u{feff}{}{}", one.pem().trim_end(), two.pem())).unwrap();
+        assert_eq!(bundle.certificates().collect::<Vec<_>>(), [one.der(), two.der()]);
+        let binary = CaBundle::parse(origin(), one.der()).unwrap_err();
+        assert_eq!(binary, CaError::NotCertificate(PemMistake::Binary));
     }
 
     /// RFC 5280 §4.2.1.9: a certificate that is no authority must not vouch for others.
