@@ -9,7 +9,7 @@ use portcullis_api::{Diagnostic, Severity};
 use crate::envoy::bootstrap;
 use crate::exit::{Failure, Outcome};
 use crate::lint;
-use crate::offline::Offline;
+use crate::offline::{ForCluster, Offline};
 use crate::output;
 use crate::render::{Paint, diagnostics_json, diagnostics_text, sarif, tally};
 
@@ -19,7 +19,7 @@ use crate::render::{Paint, diagnostics_json, diagnostics_text, sarif, tally};
 
 Examples:
   portcullis check /etc/portcullis
-  kubectl kustomize overlays/prod | portcullis check -
+  kubectl kustomize overlays/prod | portcullis check --for cluster -
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
     /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
@@ -34,6 +34,17 @@ pub(crate) struct Check {
     /// Judge them for `run --envoy`, as is done anyway where a class names portcullis.dev/envoy-gateway-controller
     #[arg(long)]
     envoy: bool,
+    /// Where the resources will be used
+    #[arg(long = "for", value_name = "TARGET", default_value = "files")]
+    target: Target,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Target {
+    /// By `portcullis run`: Gateways share this machine's addresses, and the files are complete
+    Files,
+    /// In a cluster: each Gateway has its own address, and something else may create Secrets, Services and the like
+    Cluster,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -45,19 +56,28 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, Failure> {
-        let offline = if self.envoy {
-            Offline::read_for(bootstrap::engine(), &self.paths)
-        } else {
-            Offline::read(&self.paths)
-        };
-        let found = findings(&offline, Timestamp::now().as_second());
+        let (found, objects) = self.check(Timestamp::now().as_second())?;
         match self.output {
-            Format::Text => output::print(&text(&found, self.notes, offline.written(), Paint::stdout()))?,
+            Format::Text => output::print(&text(&found, self.notes, objects, Paint::stdout()))?,
             Format::Json => output::print_json(&diagnostics_json(&found))?,
             Format::Sarif => output::print_json(&sarif(&found))?,
         }
         let refused = found.iter().any(Diagnostic::is_error);
         Ok(if refused { Outcome::Refused } else { Outcome::Clean })
+    }
+
+    /// The findings, and how many objects were read.
+    fn check(&self, now: i64) -> Result<(Vec<Diagnostic>, usize), Failure> {
+        let offline = match (self.target, self.envoy) {
+            (Target::Cluster, envoy) => {
+                let cluster = ForCluster::read(&self.paths, envoy)?;
+                let found = cluster.adjust(findings(&cluster.offline, now));
+                return Ok((sorted(found), cluster.offline.written()));
+            }
+            (Target::Files, true) => Offline::read_for(bootstrap::engine(), &self.paths),
+            (Target::Files, false) => Offline::read(&self.paths),
+        };
+        Ok((findings(&offline, now), offline.written()))
     }
 }
 
@@ -66,6 +86,10 @@ fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
     let lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
     found.extend(lint.into_iter().map(|finding| offline.sources.place(finding)));
+    sorted(found)
+}
+
+fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
     found.sort_by(|one, other| {
         let order = |found: &Diagnostic| (found.position.is_none(), found.position.clone());
         order(one).cmp(&order(other)).then_with(|| other.severity().cmp(&one.severity()))

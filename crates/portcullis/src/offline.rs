@@ -2,6 +2,8 @@
 
 mod cluster;
 mod consequences;
+mod for_cluster;
+mod parents;
 mod references;
 #[cfg(test)]
 pub(crate) mod sample;
@@ -17,6 +19,8 @@ use crate::controller::AccessOptions;
 use crate::envoy::bootstrap;
 use crate::exit::Failure;
 use consequences::without_consequences;
+pub(crate) use for_cluster::ForCluster;
+pub(crate) use parents::UnservedRoute;
 use references::References;
 
 /// Resources from files, resolved as if every port could be bound.

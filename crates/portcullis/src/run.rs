@@ -29,7 +29,7 @@ use crate::render::{Paint, diagnostics_text, tally};
 use crate::service_manager;
 use crate::signals::{self, Signals, Told};
 use crate::takeover::{self, Predecessor, Succession};
-use announce::{announcement, logs_to_stdout};
+use announce::{Progress, announcement, logs_to_stdout};
 use files::Files;
 pub(crate) use options::Run;
 use serving::{has_routes, samples};
@@ -129,8 +129,17 @@ impl Run {
         control.hear(heard).await?;
         self.warn_of_ports(control);
         let (model, is_bound) = (control.model(), |address| control.is_bound(address));
-        let (samples, has_routes) = (samples(&model, offset, is_bound), has_routes(&model, is_bound));
-        let text = |paint| announcement(samples, has_routes, control.stand_ins(), admin, paint);
+        let progress = if has_routes(&model, is_bound) {
+            Progress::Routes
+        } else if model.ports.is_empty() {
+            Progress::NoListener
+        } else if model.ports.keys().copied().all(is_bound) {
+            Progress::NoRoute
+        } else {
+            Progress::PortUnbound
+        };
+        let samples = samples(&model, offset, is_bound);
+        let text = |paint| announcement(samples, progress, control.stand_ins(), admin, paint);
         if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&model) {
             self.logs.announce(text);
             return Ok(());

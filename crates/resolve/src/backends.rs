@@ -77,12 +77,31 @@ pub(crate) fn resolve_as(
     }
     let known = Kind::of(group, kind).filter(|kind| matches!(kind, Kind::Service | Kind::Backend));
     let Some(known) = known else {
-        let message = format!("{kind} {namespace}/{name} is of no known kind of backend");
+        let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
         return (named, Err(Refusal::new(&BACKEND_KIND, message)));
     };
     let object = ObjectKey::new(known, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
     (named, (*view.get(&Resolution { object, port, speech })).clone())
+}
+
+/// Why a group and kind name no backend, with the remedy where a known kind is meant.
+fn unknown_kind(group: &str, kind: &str) -> String {
+    let meant =
+        [Kind::Service, Kind::Backend].into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
+    match meant {
+        None => "is of no known kind of backend".to_owned(),
+        Some(meant) if meant.group() == group => format!("has a misspelt kind: write kind: {meant}"),
+        Some(meant) if group.is_empty() => {
+            format!("is referred to without its group: add group: {}", meant.group())
+        }
+        Some(Kind::Service) => {
+            format!("is referred to with group {group}: for a Kubernetes Service, leave the group out")
+        }
+        Some(meant) => {
+            format!("is referred to with group {group}: only that of group {} is known", meant.group())
+        }
+    }
 }
 
 /// Where a backend leads, and how it is spoken to there.

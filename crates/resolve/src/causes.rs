@@ -94,7 +94,7 @@ causes! {
         "give the listener a port of its own";
     LISTENER_PORT_SHARED = "PC0326" Error "PortUnavailable",
         "an older Gateway at the same address serves this port and hostname",
-        "give the Gateway an address, or the listener a port or hostname, of its own";
+        "give the Gateway an address, or the listener a port or hostname, of its own; for manifests that are meant for a cluster, use check --for cluster";
     LISTENER_PORT_IN_USE = "PC0327" Error "PortUnavailable",
         "the listener's port cannot be bound",
         "stop what uses the port, or choose another";
@@ -210,6 +210,12 @@ causes! {
     ROUTE_PARENT_UNKNOWN = "PC0404" Warning "",
         "a parent of the route does not exist or is not ours",
         "correct the parentRef";
+    ROUTE_NOT_SERVED = "PC0405" Warning "",
+        "the route is attached to its parent, but no listener that it is attached to is served",
+        "correct what is reported about the parent and its listeners";
+    ROUTE_PARTLY_SERVED = "PC0406" Info "",
+        "some listeners that the route is attached to are not served",
+        "correct what is reported about these listeners";
     RULE_VALUE = "PC0410" Error "UnsupportedValue",
         "a value of the rule is not supported",
         "correct the value that the message names";
@@ -304,6 +310,12 @@ causes! {
     BACKEND_TLS_NO_EFFECT = "PC0520" Info "",
         "a TLS setting of the Backend has no effect",
         "nothing needs to change, or remove the field";
+    BACKEND_WSS_NO_EFFECT = "PC0521" Info "",
+        "the appProtocol wss does not turn on TLS: connections to this Backend are plaintext",
+        "for TLS, set spec.tls of the Backend or attach a BackendTLSPolicy";
+    SLICE_PORT_NAME = "PC0522" Warning "",
+        "a port of the EndpointSlice matches no port of its Service by name and protocol, so it is not used",
+        "give each port of the EndpointSlice the name and protocol of the Service's port";
     // TLS.
     CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",
@@ -326,6 +338,9 @@ causes! {
     CLIENT_VALIDATION_INSECURE = "PC0607" Warning "",
         "clients without a valid certificate are served on some port (AllowInsecureFallback)",
         "use AllowValidOnly, unless backends decide by x-forwarded-client-cert";
+    CERTIFICATE_KEY_EXCLUDED = "PC0608" Warning "",
+        "the listener's TLS options exclude the certificate's key, so handshakes with it fail",
+        "allow a signature algorithm and, for TLS 1.2, a cipher that fits the key, or use another certificate";
 }
 
 #[cfg(test)]

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use portcullis_api::references::SecretObjectRef;
-use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Certificate, TlsServer};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{Certificate, KeyType, TlsOptions, TlsServer};
 
-use crate::causes::{CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, CERTIFICATE_REF, Cause};
+use crate::causes::{
+    CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, CERTIFICATE_REF, Cause,
+};
 use crate::client_validation::{Demand, Demanded};
 use crate::finding::Finding;
 use crate::grants::{Referrer, permits};
@@ -26,6 +28,8 @@ pub(crate) struct ListenerTls {
 pub(crate) struct TlsOutcome {
     /// References that do not resolve, the gravest first.
     pub(crate) unresolved: Vec<Finding>,
+    /// What is wrong with certificates that do resolve.
+    pub(crate) warnings: Vec<Finding>,
     /// With the certificates that do; nothing if none does.
     pub(crate) server: Option<Arc<TlsServer>>,
 }
@@ -40,10 +44,16 @@ impl Query for ListenerTls {
         let path = listener.path.fields("tls.certificateRefs");
         let from = Referrer::of(&self.owner);
         let mut unresolved = Vec::new();
-        let mut certificates = Vec::new();
+        let (mut certificates, mut warnings) = (Vec::new(), Vec::new());
         for (index, reference) in tls.certificates.iter().enumerate() {
             match certificate(view, &from, reference) {
-                Ok(certificate) => certificates.push(certificate),
+                Ok(certificate) if certificate.key_type() == KeyType::P521 => {
+                    unresolved.push(unsupported_key(&certificate, path.index(index)));
+                }
+                Ok(certificate) => {
+                    warnings.extend(excluded_key(&certificate, &tls.options, path.index(index)));
+                    certificates.push(certificate);
+                }
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
             }
         }
@@ -61,8 +71,30 @@ impl Query for ListenerTls {
         let server = clients
             .filter(|_| !certificates.is_empty())
             .map(|clients| Arc::new(TlsServer { certificates, options: tls.options.clone(), clients }));
-        TlsOutcome { unresolved, server }
+        TlsOutcome { unresolved, warnings, server }
     }
+}
+
+/// Listeners have no signature algorithm for P-521 on either engine (semantics 1.15), so every handshake would fail.
+fn unsupported_key(certificate: &Certificate, path: FieldPath) -> Finding {
+    let (secret, key_type) = (certificate.origin(), certificate.key_type());
+    let message = format!(
+        "Secret {}/{} cannot be used: listeners do not support {key_type} keys",
+        secret.namespace, secret.name
+    );
+    let hint = Some("use a certificate with an ECDSA P-256, ECDSA P-384 or RSA key".into());
+    Finding { hint, ..Finding::new(&CERTIFICATE_REF, path, message) }
+}
+
+fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
+    let (secret, key_type) = (certificate.origin(), certificate.key_type());
+    (!key_type.can_serve(options)).then(|| {
+        let message = format!(
+            "Secret {}/{} has an {key_type} key, which the listener's TLS options exclude: handshakes with it fail",
+            secret.namespace, secret.name
+        );
+        Finding::new(&CERTIFICATE_KEY_EXCLUDED, path, message)
+    })
 }
 
 /// What the Gateway demands of a listener's clients.

@@ -19,6 +19,7 @@ mod state;
 mod status;
 #[cfg(test)]
 mod tests;
+mod unserved;
 mod withheld;
 
 pub use claim::Protocol;
@@ -28,3 +29,4 @@ pub(crate) use filters::ListenerClusters;
 pub(crate) use served::Served;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};
 pub(crate) use status::{findings, statuses};
+pub(crate) use unserved::{Unserved, UnservedListeners};

@@ -64,6 +64,8 @@ pub(crate) enum Dam {
     Losses,
     /// The names at which listeners overlap.
     Overlaps,
+    /// The listeners that are not served, which the status of every route reads.
+    Unserved,
 }
 
 /// What has changed of all that a query has read.

@@ -3,6 +3,7 @@
 mod common;
 mod meaning;
 mod status;
+mod unserved;
 
 pub(crate) use common::Common;
 pub(crate) use meaning::{Meaning, RouteMeaning, ServedRoute, clusters, verdict};

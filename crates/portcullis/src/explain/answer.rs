@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::candidates::{Candidate, MatchView};
 use super::question::Question;
 use super::scheme_name;
+use crate::offline::UnservedRoute;
 
 /// What becomes of a request, and why. Fields that do not apply are absent.
 #[derive(Clone, Debug, Serialize)]
@@ -60,6 +61,9 @@ pub(crate) struct Answer {
     pub(crate) candidates: Vec<Candidate>,
     /// Where nothing takes the request: what nearly does, the nearest first.
     pub(crate) nearest: Vec<String>,
+    /// Routes for this host and port that are attached to listeners which are not served.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) not_served: Vec<UnservedRoute>,
 }
 
 /// What becomes of a request.
@@ -357,6 +361,7 @@ impl Answer {
             backends: Vec::new(),
             candidates: Vec::new(),
             nearest: Vec::new(),
+            not_served: Vec::new(),
         }
     }
 

@@ -73,6 +73,7 @@ impl Explain {
         match asked {
             Asked::Request(question) => {
                 let mut answer = explain(model, &question);
+                answer.not_served = offline.unserved_routes(&answer.request.host, question.listener_port());
                 running.iter().for_each(|report| running::heed(report, "TCP", answer.endpoints()));
                 self.print(&answer, |paint| text(&answer, paint))?;
                 if !self.granted.is_empty() && answer.listener_filters.is_empty() {
@@ -83,6 +84,7 @@ impl Explain {
             }
             Asked::Connection(question) => {
                 let mut answer = below::explain(model, &question);
+                answer.not_served = offline.unserved_routes(&question.host, question.listener_port());
                 let transport = question.transport_name();
                 running.iter().for_each(|report| running::heed(report, transport, answer.endpoints()));
                 self.print(&answer, |paint| below::text(&answer, paint))?;

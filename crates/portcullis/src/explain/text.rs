@@ -43,6 +43,7 @@ pub(super) fn text(answer: &Answer, paint: Paint) -> String {
     page.list("retries", answer.retry.iter().map(retry));
     page.list("backends", answer.backends.iter().flat_map(backend));
     page.list("not taken", answer.candidates.iter().map(candidate));
+    page.list("not served", answer.not_served.iter().map(ToString::to_string));
     page.list("nearest", answer.nearest.iter().cloned());
     page.text
 }

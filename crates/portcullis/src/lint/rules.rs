@@ -6,7 +6,7 @@ macro_rules! rules {
     ($($(#[$meta:meta])* $name:ident = $code:literal $severity:ident: $summary:literal, $hint:literal;)+) => {
         $(
             $(#[$meta])*
-            pub(super) static $name: Rule =
+            pub(crate) static $name: Rule =
                 Rule { code: $code, severity: Severity::$severity, summary: $summary, hint: $hint };
         )+
 
@@ -32,4 +32,8 @@ rules! {
         "it answers 404 to everything until a route is";
     NO_ENDPOINTS = "PC0723" Info: "a backend without endpoints in these files",
         "in a cluster they come by themselves; from files add an EndpointSlice, or try run --echo";
+    EXTERNAL_OBJECT = "PC0724" Info: "an object that is referred to is not in these files (check --for cluster)",
+        "nothing needs to change if something else creates it, such as a Helm chart, cert-manager or another repository";
+    OBJECT_PROBABLY_MISSING = "PC0725" Warning: "an object that is referred to is not in these files, probably by mistake (check --for cluster)",
+        "add the object or correct the reference, unless something else creates it";
 }

@@ -19,7 +19,7 @@ pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = backends.filter_map(|object| of_backend(store, &object.key())).collect();
     found.extend(store.list(Kind::Secret).filter_map(|object| of_secret(store, object)));
     found.extend(of_listeners(resolved));
-    found.extend(of_endpoints(resolved));
+    found.extend(of_endpoints(store, resolved));
     found
 }
 
@@ -74,14 +74,18 @@ fn is_idle(listener: &ListenerStatus) -> bool {
     listener.attached_routes == 0 && verdict(&listener.conditions, "Accepted") == Some(&ConditionStatus::True)
 }
 
-fn of_endpoints(resolved: &Resolved) -> Vec<Diagnostic> {
+fn of_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let empty = resolved.model.endpoints.values().filter(|endpoints| endpoints.endpoints.is_empty());
     let services = empty.filter(|endpoints| *endpoints.key.origin.kind == *Kind::Service.as_str());
     let findings = services.map(|endpoints| {
         let origin = &endpoints.key.origin;
         let key = ObjectKey::new(Kind::Service, origin.namespace.clone(), origin.name.clone());
         let message = format!("{} has no endpoints", endpoints.key);
-        Diagnostic::new(&NO_ENDPOINTS, FieldPath::ROOT, message).about(key)
+        let found = Diagnostic::new(&NO_ENDPOINTS, FieldPath::ROOT, message).about(key.clone());
+        match store.count(&Bucket::endpoints_of(key)) {
+            0 => found,
+            _ => found.with_hint("an EndpointSlice of it needs a ready address, and a port with the name of the Service's port"),
+        }
     });
     findings.collect()
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use portcullis_api::field_path::Step;
-use portcullis_api::listener::Listener;
-use portcullis_api::references::ParentRef;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_store::Store;
+
+use super::parents::named_listeners;
 
 /// Findings that sum up those of the same object's listeners.
 const OF_LISTENERS: [&str; 4] = ["PC0312", "PC0313", "PC0314", "PC0343"];
@@ -60,7 +60,7 @@ impl<'a> Causes<'a> {
             code if OF_PARENT.contains(&code) => {
                 self.parent_of_set(object).is_some_and(|parent| self.objects.contains(&parent))
             }
-            ROUTE_NOT_ALLOWED => self.is_unserved(object, &finding.path),
+            ROUTE_NOT_ALLOWED => self.is_unserved(finding),
             _ => false,
         }
     }
@@ -73,34 +73,11 @@ impl<'a> Causes<'a> {
     }
 
     /// Whether none of the listeners that a route's parentRef names is served.
-    fn is_unserved(&self, route: &ObjectKey, path: &FieldPath) -> bool {
-        let named = || {
-            let parents = self.store.get(route)?.route_parents()?;
-            let Some(Step::Index(index)) = path.steps().last() else { return None };
-            self.named(route, parents.get(*index)?)
-        };
-        named().is_some_and(|named| {
-            !named.is_empty() && named.iter().all(|listener| self.unserved.contains(listener))
+    fn is_unserved(&self, finding: &Diagnostic) -> bool {
+        named_listeners(self.store, finding).is_some_and(|(parent, named)| {
+            !named.is_empty()
+                && named.iter().all(|(index, _)| self.unserved.contains(&(parent.clone(), *index)))
         })
-    }
-
-    /// The listeners that a parentRef names.
-    fn named(&self, route: &ObjectKey, reference: &ParentRef) -> Option<Vec<(ObjectKey, usize)>> {
-        let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
-        let namespace =
-            reference.namespace.as_ref().map_or(&*route.namespace, |namespace| namespace.as_str());
-        let parent = ObjectKey::new(kind, namespace, reference.name.as_str());
-        let listeners = match self.store.get(&parent)? {
-            Object::Gateway(gateway) => &gateway.spec.listeners,
-            Object::ListenerSet(set) => &set.spec.listeners,
-            _ => return None,
-        };
-        let is_named = |listener: &Listener| {
-            reference.section_name.as_ref().is_none_or(|section| *section == listener.name)
-                && reference.port.is_none_or(|port| port == listener.port)
-        };
-        let named = listeners.iter().enumerate().filter(|(_, listener)| is_named(listener));
-        Some(named.map(|(index, _)| (parent.clone(), index)).collect())
     }
 }
 

@@ -12,7 +12,7 @@ use portcullis_store::Store;
 use serde_json::Value;
 
 /// Findings at a reference, with the kind that is meant where the reference names none.
-const OF_REFERENCES: [(&str, Kind); 7] = [
+const OF_REFERENCES: [(&str, Kind); 8] = [
     ("PC0303", Kind::GatewayClass),
     ("PC0315", Kind::Secret),
     ("PC0344", Kind::Gateway),
@@ -20,6 +20,7 @@ const OF_REFERENCES: [(&str, Kind); 7] = [
     ("PC0404", Kind::Gateway),
     ("PC0501", Kind::Service),
     ("PC0601", Kind::Secret),
+    ("PC0608", Kind::Secret),
 ];
 
 /// What is said about references, with the objects that there are and those that were refused.
@@ -52,7 +53,7 @@ impl<'a> References<'a> {
 
     /// A finding with what can be said of the reference that it is about.
     pub(crate) fn explain(&self, finding: Diagnostic) -> Diagnostic {
-        let Some(reference) = self.reference(&finding) else { return finding };
+        let Some(reference) = reference(self.store, &finding) else { return finding };
         let Reference { target, section, port } = &reference;
         if let Some(position) = self.refused.get(target) {
             let place = format!("{}:{}", position.file.display(), position.line);
@@ -71,13 +72,6 @@ impl<'a> References<'a> {
         }
     }
 
-    fn reference(&self, finding: &Diagnostic) -> Option<Reference> {
-        let (_, kind) = OF_REFERENCES.iter().find(|(code, _)| *code == finding.rule.code)?;
-        let owner = finding.object.as_ref()?;
-        let object = json(self.store.get(owner)?)?;
-        read(at(&object, &finding.path)?, *kind, owner)
-    }
-
     /// The object of the same kind that may have been meant: one of the same namespace, or else of another.
     fn near(&self, missing: &ObjectKey) -> Option<String> {
         let keys: Vec<ObjectKey> = self.store.list(missing.kind).map(Object::key).collect();
@@ -92,8 +86,20 @@ impl<'a> References<'a> {
     }
 }
 
+fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
+    let (_, kind) = OF_REFERENCES.iter().find(|(code, _)| *code == finding.rule.code)?;
+    let owner = finding.object.as_ref()?;
+    let object = json(store.get(owner)?)?;
+    read(at(&object, &finding.path)?, *kind, owner)
+}
+
+/// The object that is named by the reference which a finding is about.
+pub(super) fn target(store: &Store, finding: &Diagnostic) -> Option<ObjectKey> {
+    reference(store, finding).map(|reference| reference.target)
+}
+
 /// The objects that refer to others.
-fn json(object: &Object) -> Option<Value> {
+pub(super) fn json(object: &Object) -> Option<Value> {
     match object {
         Object::Gateway(gateway) => serde_json::to_value(&**gateway).ok(),
         Object::ListenerSet(set) => serde_json::to_value(&**set).ok(),
@@ -102,6 +108,10 @@ fn json(object: &Object) -> Option<Value> {
         Object::TlsRoute(route) => serde_json::to_value(&**route).ok(),
         Object::TcpRoute(route) => serde_json::to_value(&**route).ok(),
         Object::UdpRoute(route) => serde_json::to_value(&**route).ok(),
+        Object::GatewayClass(class) => serde_json::to_value(&**class).ok(),
+        Object::BackendTlsPolicy(policy) => serde_json::to_value(&**policy).ok(),
+        Object::Backend(backend) => serde_json::to_value(&**backend).ok(),
+        Object::EnvoyProxy(proxy) => serde_json::to_value(&**proxy).ok(),
         _ => None,
     }
 }

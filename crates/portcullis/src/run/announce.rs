@@ -17,6 +17,22 @@ const SHOWN: usize = 20;
 const NOTHING: &str =
     "Serves nothing yet: the log says which port cannot be bound, `portcullis check` what else.\n";
 
+/// No port is to be bound: there is no Gateway, or none with a listener that is accepted.
+const NO_LISTENER: &str =
+    "Serves nothing yet: no Gateway has an accepted listener. `portcullis check` says why.\n";
+
+/// Every port is bound, and no route is attached there.
+const NO_ROUTE: &str = "Serves nothing yet: no route is served. `portcullis check` says why.\n";
+
+/// How far the configuration got, which decides what is said where there is no sample.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    NoListener,
+    PortUnbound,
+    NoRoute,
+    Routes,
+}
+
 /// Routes without a sample: calls of gRPC, and rules that regular expressions describe.
 const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could show.\n";
 
@@ -30,17 +46,19 @@ pub(super) fn logs_to_stdout(model: &Model) -> bool {
 /// What is served, in a form to be copied into a shell, and where to look next.
 pub(super) fn announcement(
     samples: impl IntoIterator<Item = Sample>,
-    has_routes: bool,
+    progress: Progress,
     stand_ins: usize,
     admin: Option<SocketAddr>,
     paint: Paint,
 ) -> String {
     let mut samples = samples.into_iter();
     let shown: Vec<Sample> = samples.by_ref().take(SHOWN).collect();
-    let mut text = match shown.is_empty() {
-        true if has_routes => WITHOUT_SAMPLE.to_owned(),
-        true => NOTHING.to_owned(),
-        false => format!("{}\n", paint.strong("Serves, among others:")),
+    let mut text = match progress {
+        _ if !shown.is_empty() => format!("{}\n", paint.strong("Serves, among others:")),
+        Progress::NoListener => NO_LISTENER.to_owned(),
+        Progress::PortUnbound => NOTHING.to_owned(),
+        Progress::NoRoute => NO_ROUTE.to_owned(),
+        Progress::Routes => WITHOUT_SAMPLE.to_owned(),
     };
     let width =
         shown.iter().map(|sample| escape::line(&sample.command).chars().count()).max().unwrap_or_default();
@@ -70,12 +88,14 @@ mod tests {
     fn where_nothing_is_served_it_says_where_to_look() {
         let admin = Some("127.0.0.1:9975".parse().unwrap());
         assert_eq!(
-            announcement([], false, 0, admin, Paint::PLAIN),
+            announcement([], Progress::PortUnbound, 0, admin, Paint::PLAIN),
             format!(
                 "{NOTHING}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
             )
         );
-        assert!(announcement([], false, 2, None, Paint::PLAIN).contains("2 stand-ins"));
-        assert_eq!(announcement([], true, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
+        assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 stand-ins"));
+        assert_eq!(announcement([], Progress::Routes, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
+        assert_eq!(announcement([], Progress::NoListener, 0, None, Paint::PLAIN), NO_LISTENER);
+        assert_eq!(announcement([], Progress::NoRoute, 0, None, Paint::PLAIN), NO_ROUTE);
     }
 }

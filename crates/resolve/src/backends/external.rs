@@ -1,6 +1,6 @@
 //! `Backend` objects of gateway.envoyproxy.io.
 
-use portcullis_api::backend::{Backend, BackendType};
+use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamProtocol};
 
@@ -9,7 +9,7 @@ use super::{Refusal, Speech, protocols};
 use crate::backend_tls::{BackendTls, OwnTls};
 use crate::causes::{
     BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_GUARDED, BACKEND_LOOPBACK,
-    BACKEND_NOT_FOUND, BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_VALUE,
+    BACKEND_NOT_FOUND, BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_VALUE, BACKEND_WSS_NO_EFFECT,
 };
 use crate::finding::Finding;
 use crate::outcome::Outcome;
@@ -37,7 +37,13 @@ pub(super) fn resolve(view: &View<'_>, key: &ObjectKey, speech: Speech) -> Resul
         return Err(Refusal::new(&BACKEND_OUT_OF_SCOPE, message));
     }
     protocols::of_backend(&backend.spec.app_protocols, speech, tls.is_some()).map_err(|protocol| {
-        let message = format!("{name} speaks {protocol}, which this route cannot speak");
+        let lacks_tls = *protocol == AppProtocol::Wss && speech == Speech::Http;
+        let remedy = if lacks_tls {
+            " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
+        } else {
+            ""
+        };
+        let message = format!("{name} speaks {protocol}, which this route cannot speak{remedy}");
         Refusal::new(&BACKEND_PROTOCOL, message)
     })
 }
@@ -51,6 +57,12 @@ pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.push(Finding::plain(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
     }
     findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
+    if backend.spec.app_protocols.contains(&AppProtocol::Wss)
+        && backend.spec.app_protocols.iter().any(|protocol| *protocol != AppProtocol::Wss)
+        && view.get(&BackendTls { backend: key.clone(), port: None }).is_none()
+    {
+        findings.push(Finding::plain(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
+    }
     let own = view.get(&OwnTls { backend: key.clone() });
     findings.extend(own.iter().flat_map(|own| own.findings.iter().cloned()));
     Outcome::new(key, None, &findings)

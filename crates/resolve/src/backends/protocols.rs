@@ -79,21 +79,19 @@ pub(super) fn of_service(app: &str, speech: Speech, over_tls: bool) -> Option<Up
     }
 }
 
-/// By the `appProtocols` of a Backend, all of which must be spoken; the one that cannot be if there is one.
+/// By the `appProtocols` of a Backend, which list what it supports: the last that the route can speak. If there is none,
+/// the error is the first.
 pub(super) fn of_backend(
     list: &[AppProtocol],
     speech: Speech,
     over_tls: bool,
 ) -> Result<UpstreamProtocol, &AppProtocol> {
-    let mut spoken = speech.plain();
-    for app in list.iter().filter(|_| speech.is_requests()) {
-        spoken = match app {
-            AppProtocol::H2c => Some(UpstreamProtocol::Http2),
-            AppProtocol::Ws => speech.websocket(),
-            AppProtocol::Wss if over_tls => speech.websocket(),
-            AppProtocol::Wss | AppProtocol::Other(_) => None,
-        }
-        .ok_or(app)?;
-    }
-    Ok(spoken)
+    let Some(first) = list.first().filter(|_| speech.is_requests()) else { return Ok(speech.plain()) };
+    let spoken = list.iter().rev().find_map(|app| match app {
+        AppProtocol::H2c => Some(UpstreamProtocol::Http2),
+        AppProtocol::Ws => speech.websocket(),
+        AppProtocol::Wss if over_tls => speech.websocket(),
+        AppProtocol::Wss | AppProtocol::Other(_) => None,
+    });
+    spoken.ok_or(first)
 }

@@ -1,6 +1,7 @@
 //! What is said about EndpointSlices. They have no status: `check` and the log say it.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
 use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointPort, EndpointSlice};
@@ -9,7 +10,8 @@ use portcullis_model::UpstreamScope;
 use portcullis_store::SERVICE_NAME;
 
 use super::services::TCP;
-use crate::causes::{BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT};
+use crate::causes::{BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_PORT_NAME};
+use crate::engine::Source;
 use crate::finding::Finding;
 use crate::outcome::Outcome;
 use crate::view::View;
@@ -20,6 +22,10 @@ pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut findings = out_of_scope(&view.engine().upstreams, &slice);
     if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
         findings.extend(app_protocols(view, key, &slice));
+    }
+    // In a cluster a controller writes the slices, and they differ from their Service only while it changes.
+    if view.engine().source == Source::Files {
+        findings.extend(service_of(view, key, &slice).and_then(|service| unmatched_port(&service, &slice)));
     }
     Outcome::new(key, None, &findings)
 }
@@ -43,9 +49,7 @@ fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
 /// Ports of which the slice says another protocol than its Service. The Service's word holds, for it is the one that
 /// routes refer to: what a route can speak must not depend on which endpoints are there.
 fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
-    let name = slice.metadata.labels.as_ref().and_then(|labels| labels.get(SERVICE_NAME));
-    let service = name.map(|name| ObjectKey::new(Kind::Service, &key.namespace, name.as_str()));
-    let Some(service) = service.and_then(|service| view.service(&service)) else { return Vec::new() };
+    let Some(service) = service_of(view, key, slice) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
     let differing = ports.filter_map(|(index, port)| {
         let said = port.app_protocol.as_deref()?;
@@ -59,6 +63,33 @@ fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec
         Some(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message))
     });
     differing.collect()
+}
+
+fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option<Arc<Service>> {
+    let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME)?;
+    view.service(&ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
+}
+
+/// The first port of the slice that stands for no port of its Service, if a port of the Service has none in the slice.
+fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
+    let ports = || slice.ports.iter().flatten();
+    let (index, port) = ports().enumerate().find(|(_, port)| port_of(service, port).is_none())?;
+    let matched: Vec<&ServicePort> = ports().filter_map(|port| port_of(service, port)).collect();
+    let left = service.spec.as_ref()?.ports.iter().flatten().find(|one| !matched.contains(one))?;
+    let message = format!(
+        "ports are matched by name and protocol, and these differ: {} here, {} at the Service",
+        describe(port.name.as_deref(), port.protocol.as_deref()),
+        describe(left.name.as_deref(), left.protocol.as_deref()),
+    );
+    Some(Finding::new(&SLICE_PORT_NAME, FieldPath::of("ports").index(index), message))
+}
+
+fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
+    let protocol = protocol.unwrap_or(TCP);
+    match name.unwrap_or_default() {
+        "" => format!("no name ({protocol})"),
+        name => format!("{name:?} ({protocol})"),
+    }
 }
 
 /// The Service's port that a slice's port stands for: that of its name and transport.

@@ -172,6 +172,7 @@ impl Reader<'_> {
         (declared.kinds, declared.invalid_kinds) = kinds::supported(
             &listener.allowed_routes.kinds,
             protocol,
+            listener.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Terminate),
             &self.view.engine().capabilities,
             &kinds,
         );

@@ -36,8 +36,8 @@ pub(crate) struct Candidate {
 pub(crate) enum Loss {
     /// To a listener of its own Gateway, of one that it is merged with, or of one of their ListenerSets.
     Conflict(Conflict),
-    /// To a listener of another Gateway that shares an address.
-    Shared,
+    /// To a listener of another Gateway that shares an address: of several, the oldest.
+    Shared(GatewayIndex),
 }
 
 /// The listeners that lost, by their place among the claimants and in the claimant.
@@ -69,14 +69,14 @@ impl<'a> Standing<'a> {
 
     /// What keeps a claim from standing beside these, its own Gateway's listeners first.
     fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
-        let (mut own, mut shared) = (None, None);
+        let (mut own, mut shared) = (None, None::<GatewayIndex>);
         let mut meet = |other: Claim, holder: GatewayIndex| {
             if let Some(found) = conflict(claim, &other) {
                 let relation =
                     if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
                 match relation {
                     Relation::Merged => own = own.max(Some(found)),
-                    Relation::Shared => shared = Some(Loss::Shared),
+                    Relation::Shared => shared = Some(shared.map_or(holder, |other| other.min(holder))),
                     Relation::Apart => {}
                 }
             }
@@ -90,7 +90,7 @@ impl<'a> Standing<'a> {
                 meet(elsewhere.clone(), *holder);
             }
         }
-        own.map(Loss::Conflict).or(shared)
+        own.map(Loss::Conflict).or(shared.map(Loss::Shared))
     }
 
     /// Judges objects in merged order: an earlier object's listener stays, and inside an object all that
@@ -143,9 +143,11 @@ mod tests {
                     .filter(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Merged)
                     .map(|(found, _)| *found)
                     .max();
-                let shared =
-                    met.iter().any(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Shared);
-                match own.map(Loss::Conflict).or(shared.then_some(Loss::Shared)) {
+                let shared = met
+                    .iter()
+                    .map(|(_, gateway)| *gateway)
+                    .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::Shared);
+                match own.map(Loss::Conflict).or(shared.min().map(Loss::Shared)) {
                     Some(loss) => losses.push((place, Arc::clone(&entry.name), loss)),
                     None if !entry.refused => left.push(entry),
                     None => {}

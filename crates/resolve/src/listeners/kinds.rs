@@ -25,12 +25,17 @@ fn fitting(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
 pub(super) fn supported(
     listed: &[RouteGroupKind],
     protocol: Protocol,
+    terminates_tls: bool,
     engine: &Capabilities,
     path: &FieldPath,
 ) -> (Vec<Kind>, Vec<Finding>) {
-    let fitting = fitting(protocol, engine);
+    let mut fitting = fitting(protocol, engine);
     if listed.is_empty() {
         return (fitting, Vec::new());
+    }
+    // What is inside terminated TLS is plain TCP. Never by default, and never on Passthrough (semantics 1.13).
+    if protocol == Protocol::Tls && terminates_tls {
+        fitting.extend(self::fitting(Protocol::Tcp, engine));
     }
     let mut supported = Vec::new();
     let mut findings = Vec::new();

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use portcullis_api::ObjectKey;
+use portcullis_api::{Kind, ObjectKey};
 
 use super::decisions::{Decision, Decisions};
 use super::declared::{Declared, DeclaredListeners, parent_of};
 use super::filters::{FilterOutcome, FiltersOf};
+use super::judgement::Loss;
 use crate::certificates::{ListenerTls, TlsOutcome};
-use crate::gateways::{Binding, Bound, is_eligible};
+use crate::gateways::{Binding, Bound, GroupOf, is_eligible};
 use crate::memo::Query;
 use crate::view::View;
 
@@ -21,6 +22,9 @@ pub(crate) struct ListenerStates {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListenerState {
     pub(crate) decision: Decision,
+    /// The Gateway at the same address to which a Gateway's own listener lost its port. A ListenerSet is not told
+    /// (semantics 1.17).
+    pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
     pub(crate) programmed: Programmed,
@@ -83,6 +87,11 @@ fn bound(view: &View<'_>, gateway: &ObjectKey, listener: &Declared) -> Programme
     found
 }
 
+fn port_holder(view: &View<'_>, owner: &ObjectKey, decision: Decision) -> Option<ObjectKey> {
+    let (Kind::Gateway, Decision::Lost(Loss::Shared(holder))) = (owner.kind, decision) else { return None };
+    view.get(&GroupOf { gateway: owner.clone() }).members.get(holder).map(|member| member.gateway.clone())
+}
+
 impl Query for ListenerStates {
     type Value = Vec<ListenerState>;
 
@@ -106,7 +115,8 @@ impl Query for ListenerStates {
                 (Decision::Undecided, _) => Programmed::No("the ListenerSet is not accepted"),
             };
             let filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
-            states.push(ListenerState { decision: *decision, tls, filters, programmed });
+            let port_holder = port_holder(view, &self.owner, *decision);
+            states.push(ListenerState { decision: *decision, port_holder, tls, filters, programmed });
         }
         states
     }

@@ -106,10 +106,7 @@ impl Verdict {
                 Verdict::Refused(&LISTENER_PORT_IN_USE, why.clone())
             }
             (Decision::Accepted, _) => Verdict::Accepted(accepted_message(listener)),
-            (Decision::Lost(loss), _) => {
-                let cause = loss_cause(loss);
-                Verdict::Refused(cause, cause.rule.summary.to_owned())
-            }
+            (Decision::Lost(loss), _) => Verdict::Refused(loss_cause(loss), loss_message(loss, state)),
             (Decision::Refused, _) => match listener.refusals.first() {
                 Some(first) => Verdict::Refused(first.cause, messages(&listener.refusals)),
                 None => Verdict::Undecided,
@@ -134,7 +131,15 @@ fn loss_cause(loss: Loss) -> &'static Cause {
     match loss {
         Loss::Conflict(Conflict::Hostname) => &LISTENER_HOSTNAME_CONFLICT,
         Loss::Conflict(Conflict::Protocol) => &LISTENER_PROTOCOL_CONFLICT,
-        Loss::Shared => &LISTENER_PORT_SHARED,
+        Loss::Shared(_) => &LISTENER_PORT_SHARED,
+    }
+}
+
+fn loss_message(loss: Loss, state: &ListenerState) -> String {
+    let summary = loss_cause(loss).rule.summary;
+    match &state.port_holder {
+        Some(holder) => format!("{summary}: {}/{}", holder.namespace, holder.name),
+        None => summary.to_owned(),
     }
 }
 
@@ -178,7 +183,7 @@ pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (listener, state) in listeners.iter().zip(states.iter()) {
         if let Decision::Lost(loss) = state.decision {
-            findings.push(Finding::plain(loss_cause(loss), listener.path.clone()));
+            findings.push(Finding::new(loss_cause(loss), listener.path.clone(), loss_message(loss, state)));
         }
         if let Programmed::PortUnavailable(why) = &state.programmed {
             findings.push(Finding::new(&LISTENER_PORT_IN_USE, listener.path.field("port"), why.as_str()));
@@ -188,7 +193,8 @@ pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
         if let Some(overlap) = overlap(view, owner, listener) {
             findings.push(Finding::plain(overlap_cause(overlap), listener.path.clone()));
         }
-        findings.extend(listener.notes.iter().chain(&state.filters.notes).cloned());
+        findings
+            .extend(listener.notes.iter().chain(&state.tls.warnings).chain(&state.filters.notes).cloned());
     }
     findings
 }

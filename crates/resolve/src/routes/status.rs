@@ -3,6 +3,7 @@
 use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};
 
+use super::unserved::{self, UnservedRoute};
 use super::{Common, RouteMeaning};
 use crate::attachment::{Attachment, Reach, ReachOf};
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
@@ -33,10 +34,12 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         if let Err(cause) = attachment.listeners {
             findings.push(Finding::plain(cause, path));
         }
+        let unserved = unserved::of(view, attachment);
+        findings.extend(unserved.as_ref().and_then(|unserved| unserved.finding(references.index(index))));
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
             controller_name: attachment.controller.clone(),
-            conditions: conditions(generation, attachment, meaning, &refused),
+            conditions: conditions(generation, attachment, meaning, unserved.as_ref(), &refused),
         });
     }
     findings.extend(notes(&route));
@@ -49,13 +52,17 @@ fn conditions(
     generation: i64,
     attachment: &Attachment,
     meaning: &RouteMeaning,
+    unserved: Option<&UnservedRoute>,
     refused: &[Finding],
 ) -> Vec<Condition> {
     let mut conditions = Conditions::at(generation);
     match (&attachment.listeners, &meaning.refusal) {
         (Err(cause), _) => conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary),
         (Ok(_), Some((cause, message))) => conditions.no(condition::ACCEPTED, cause.reason, message.clone()),
-        (Ok(_), None) => conditions.yes(condition::ACCEPTED, "Accepted", "the route is accepted"),
+        (Ok(_), None) => match unserved {
+            Some(unserved) => conditions.yes(condition::ACCEPTED, "Accepted", unserved.accepted_message()),
+            None => conditions.yes(condition::ACCEPTED, "Accepted", "the route is accepted"),
+        },
     }
     let resolved = "all references are resolved";
     conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &meaning.unresolved);

@@ -352,14 +352,14 @@ given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Backend: socket, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/ws]}
   - {Backend: clear, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/h2c]}
-  - {Backend: second, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/ws, gateway.envoyproxy.io/wss]}
+  - {Backend: second, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/wss]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: socket}]}]}
   - {HTTPRoute: h2, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: clear}]}]}
   - {HTTPRoute: two, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: second}]}]}
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
   HTTPRoute/h2: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
-  HTTPRoute/two: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/UnsupportedProtocol ~ gateway.envoyproxy.io/wss}]}
+  HTTPRoute/two: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/UnsupportedProtocol ~ gateway.envoyproxy.io/wss ~ without TLS}]}
   model: {rules: {r: [socket 1], h2: [clear http2 1], two: ["500 backend_invalid 1"]}}
 ---
 name: a policy guards the kind and name that it targets - not another Service, nor a Backend of the Service's name
@@ -396,3 +396,35 @@ given:
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
+---
+name: of a Backend's appProtocols one that the route can speak suffices
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Backend: chat, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/ws, gateway.envoyproxy.io/wss]}
+  - {Backend: both, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/h2c, gateway.envoyproxy.io/ws]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: chat}]}]}
+  - {GRPCRoute: g, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: both}]}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
+  GRPCRoute/g: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
+  Backend/chat: {status: none, findings: [PC0521]}
+---
+name: a reference with the wrong group or a misspelt kind is told what to write
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {HTTPRoute: bare, parentRefs: [{name: gw}], rules: [{backendRefs: [{kind: Backend, name: app}]}]}
+  - {HTTPRoute: core, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: core, name: app, port: 80}]}]}
+  - {HTTPRoute: lower, parentRefs: [{name: gw}], rules: [{backendRefs: [{kind: service, name: app, port: 80}]}]}
+expect:
+  HTTPRoute/bare: {parents: [{ref: gw, ResolvedRefs: "False/InvalidKind ~ add group: gateway.envoyproxy.io"}]}
+  HTTPRoute/core: {parents: [{ref: gw, ResolvedRefs: False/InvalidKind ~ leave the group out}]}
+  HTTPRoute/lower: {parents: [{ref: gw, ResolvedRefs: "False/InvalidKind ~ write kind: Service"}]}
+---
+name: a port of an EndpointSlice that has not the name of its Service's port is a warning
+given:
+  - {Service: shop, ports: [{name: http, port: 80}]}
+  - {EndpointSlice: unnamed, labels: {kubernetes.io/service-name: shop}, addressType: IPv4, endpoints: [{addresses: [10.1.0.1]}], ports: [{port: 8080}]}
+  - {EndpointSlice: more, labels: {kubernetes.io/service-name: shop}, addressType: IPv4, endpoints: [{addresses: [10.1.0.2]}], ports: [{name: http, port: 8080}, {name: metrics, port: 9090}]}
+expect:
+  EndpointSlice/unnamed: {status: none, findings: [PC0522]}
+  EndpointSlice/more: {status: none, findings: []}

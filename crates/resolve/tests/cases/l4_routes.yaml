@@ -141,3 +141,20 @@ expect:
     listeners:
       udp: {Accepted: False/PortUnavailable, Programmed: False/PortUnavailable}
       tcp: {Accepted: True/Accepted, Programmed: True/Programmed}
+---
+name: a TLS listener in mode Terminate takes TCPRoutes where it lists the kind, and only there
+given:
+  - {Secret: cert, certificate: [a.test]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - Gateway: gw
+    listeners:
+      - {name: listed, port: 443, protocol: TLS, tls: {mode: Terminate, certificateRefs: [{name: cert}]}, allowedRoutes: {kinds: [{kind: TCPRoute}, {kind: TLSRoute}]}}
+      - {name: unlisted, port: 444, protocol: TLS, tls: {mode: Terminate, certificateRefs: [{name: cert}]}}
+  - {TCPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - {TLSRoute: r, hostnames: [a.test], parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+expect:
+  Gateway/gw:
+    listeners:
+      listed: {ResolvedRefs: True/ResolvedRefs, supportedKinds: [TCPRoute, TLSRoute], attachedRoutes: 2}
+      unlisted: {supportedKinds: [TLSRoute], attachedRoutes: 1}
+  TCPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}

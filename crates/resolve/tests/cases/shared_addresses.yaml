@@ -87,3 +87,12 @@ expect:
   Gateway/young: {Accepted: True/Accepted, listeners: {web: {Accepted: True/Accepted, Programmed: True/Programmed}}}
   ListenerSet/set: {Accepted: False/ListenersNotValid, listeners: {web: {Accepted: False/PortUnavailable, Programmed: False/PortUnavailable, Conflicted: absent}}}
   model: {ports: {"10.0.0.1:80": [young/web], "10.0.0.1:81": [old/web]}}
+---
+name: a Gateway is told which Gateway has its port, and a ListenerSet is not
+given:
+  - {Gateway: external, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Gateway: internal, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP}]}
+  - {ListenerSet: set, parentRef: {name: internal}, listeners: [{name: web, port: 80, protocol: HTTP}]}
+expect:
+  Gateway/internal: {listeners: {web: {Accepted: False/PortUnavailable ~ default/external}}}
+  ListenerSet/set: {listeners: {web: {Accepted: False/PortUnavailable !~ external}}}

@@ -224,3 +224,11 @@ given:
     listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/ecdhCurves: "X25519,P-256", microgateway.airlock.com/ecdhCurves: "P-256,X25519"}}}]
 expect:
   Gateway/gw: {listeners: {tls: {Accepted: False/UnsupportedValue ~ ecdhCurves}}}
+---
+name: options that exclude the certificate's key are a warning
+given:
+  - {Secret: cert, certificate: [a.test]}
+  - Gateway: gw
+    listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/signatureAlgorithms: "rsa_pss_rsae_sha256"}}}]
+expect:
+  Gateway/gw: {findings: [PC0608], listeners: {tls: {Accepted: True/Accepted}}}

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::Question;
 use crate::explain::answer::{EndpointView, ListenerView, Object, Outcome, Refused, Rival, Tls};
+use crate::offline::UnservedRoute;
 
 /// What becomes of a connection or datagram, and why. Fields that do not apply are absent.
 #[derive(Clone, Debug, Serialize)]
@@ -37,6 +38,9 @@ pub(in crate::explain) struct Answer {
     /// The listener's other routes, the oldest first.
     #[serde(rename = "candidates")]
     pub(super) losers: Vec<Loser>,
+    /// Routes for this host and port that are attached to listeners which are not served.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::explain) not_served: Vec<UnservedRoute>,
 }
 
 /// The connection or datagram.
@@ -100,6 +104,7 @@ impl Answer {
             route: None,
             backends: Vec::new(),
             losers: Vec::new(),
+            not_served: Vec::new(),
         }
     }
 

@@ -53,7 +53,7 @@ impl Scheme {
 pub(in crate::explain) struct Question {
     pub(super) scheme: Scheme,
     /// Whom the client connects to, and over TLS names in its handshake; in canonical form.
-    pub(super) host: String,
+    pub(in crate::explain) host: String,
     pub(super) port: u16,
     /// What the engine adds to every listener's port.
     pub(super) port_offset: u16,
@@ -99,7 +99,7 @@ impl Question {
     }
 
     /// The port that a listener has which the client reaches, if some may.
-    pub(super) fn listener_port(&self) -> Option<u16> {
+    pub(in crate::explain) fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
 

@@ -25,6 +25,7 @@ pub(in crate::explain) fn text(answer: &Answer, paint: Paint) -> String {
     page.list("backends", answer.backends.iter().flat_map(backend));
     let losers = answer.losers.iter().map(|loser| format!("{}: {}", object(&loser.route), loser.detail));
     page.list("not taken", losers);
+    page.list("not served", answer.not_served.iter().map(ToString::to_string));
     page.text
 }
 

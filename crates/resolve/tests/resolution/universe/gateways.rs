@@ -177,7 +177,8 @@ fn tls(protocol: &str, picks: &mut Picks<'_>) -> Value {
     ]));
     let options = picks.value(json!([
         {}, {}, {}, {}, {"portcullis.dev/minimumVersion": "TLSv1_3"}, {"portcullis.dev/ecdhCurves": "P-521, P-256"},
-        {"portcullis.dev/ciphers": "nonsense"}, {"example.com/x": "y"}, {"portcullis.dev/maximumVersion": "TLSv1_1"},
+        {"portcullis.dev/ciphers": "nonsense"}, {"example.com/x": "y", "portcullis.dev/signatureAlgorithms": "ed25519"},
+        {"portcullis.dev/maximumVersion": "TLSv1_1"},
     ]));
     let mode = if protocol == "HTTPS" { "Terminate" } else { *picks.of(&["Terminate", "Passthrough"]) };
     json!({"mode": mode, "certificateRefs": certificates, "options": options})

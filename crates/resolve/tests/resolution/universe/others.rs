@@ -66,7 +66,7 @@ pub(super) fn backend(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let mut backend = json!({"Backend": name, "endpoints": endpoints});
     for (odds, field, value) in [
         (4, "tls", tls),
-        (8, "appProtocols", json!(["gateway.envoyproxy.io/h2c"])),
+        (8, "appProtocols", json!(["gateway.envoyproxy.io/wss", "gateway.envoyproxy.io/h2c"])),
         (6, "fallback", json!(true)),
         (8, "type", json!("DynamicResolver")),
     ] {

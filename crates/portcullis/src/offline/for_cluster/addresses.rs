@@ -1,0 +1,37 @@
+//! The addresses that a cluster is assumed to give: those that a Gateway asks for, and one more.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+
+use portcullis_api::gateway::{AddressType, GatewayAddress};
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{Change, PublishedAddress, Report, Store};
+
+/// From TEST-NET-1 (RFC 5737). Fleets have networks of their own, so all can have the same.
+const ASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+const ASSIGNED_NAME: &str = "gateway.invalid";
+
+/// What the controller would report once every Gateway has its Service.
+pub(super) fn reports(store: &Store) -> Vec<Change> {
+    let mut fleets: BTreeMap<ObjectKey, Vec<PublishedAddress>> = BTreeMap::new();
+    let mut reports = Vec::new();
+    for object in store.list(Kind::Gateway) {
+        let Object::Gateway(gateway) = object else { continue };
+        let addresses = &gateway.spec.addresses;
+        let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain([ASSIGNED]).collect();
+        let names = addresses.iter().filter(|address| address.address_type == AddressType::Hostname);
+        let names = names.map(|address| {
+            PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into())
+        });
+        let published: Vec<_> = ips.iter().copied().map(PublishedAddress::Ip).chain(names).collect();
+        // The fleet is the class's where that merges its Gateways.
+        let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
+        for fleet in [object.key(), class] {
+            fleets.entry(fleet).or_default().extend(published.iter().cloned());
+        }
+        reports.push(Report::InCluster(object.key(), ips.into()));
+    }
+    reports
+        .extend(fleets.into_iter().map(|(fleet, addresses)| Report::FleetAddresses(fleet, addresses.into())));
+    reports.into_iter().map(Change::Report).collect()
+}

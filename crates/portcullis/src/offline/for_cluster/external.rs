@@ -1,0 +1,189 @@
+//! Objects that manifests refer to and do not contain, and their placeholders.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portcullis_api::field_path::Step;
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, admit};
+use portcullis_resolve::NATIVE_CONTROLLER;
+use portcullis_store::{Bucket, Store, each_target};
+use serde_json::{Value, json};
+
+use crate::lint::{EXTERNAL_OBJECT, OBJECT_PROBABLY_MISSING};
+use crate::offline::references::{json, target};
+
+/// Objects of a namespace that are compared with a missing name at most, so that the cost stays linear.
+const COMPARED: usize = 200;
+
+/// The absent objects, with what refers to them.
+pub(super) struct External(BTreeMap<ObjectKey, Uses>);
+
+struct Uses {
+    /// The first reference.
+    referrer: ObjectKey,
+    path: FieldPath,
+    /// The ports and port names that references name, for a Service.
+    ports: BTreeSet<u64>,
+    sections: BTreeSet<String>,
+}
+
+impl External {
+    pub(super) fn find(store: &Store) -> Self {
+        let mut absent = BTreeMap::<ObjectKey, Uses>::new();
+        let mut objects: Vec<&Object> = store.objects().collect();
+        objects.sort_by_cached_key(|object| object.key());
+        for object in objects {
+            let mut targets = BTreeSet::new();
+            each_target(object, &mut |target| targets.extend([target]));
+            if let Object::Gateway(gateway) = object {
+                targets.insert(ObjectKey::new(
+                    Kind::GatewayClass,
+                    "",
+                    gateway.spec.gateway_class_name.as_str(),
+                ));
+            }
+            targets.retain(|target| store.get(target).is_none_or(is_filled_in_later));
+            let written = if targets.is_empty() { None } else { json(object) };
+            for target in targets {
+                let mut references = Vec::new();
+                if let Some(spec) = written.as_ref().and_then(|written| written.get("spec")) {
+                    find_references(spec, &FieldPath::of("spec"), &target, &mut references);
+                }
+                absent.entry(target).or_insert_with(|| Uses::new(object, &references)).add(&references);
+            }
+        }
+        Self(absent)
+    }
+
+    pub(super) fn contains(&self, key: &ObjectKey) -> bool {
+        self.0.contains_key(key)
+    }
+
+    /// Whether the reference that a finding is about leads to an absent object.
+    pub(super) fn is_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
+        target(store, finding).is_some_and(|target| self.contains(&target))
+    }
+
+    /// One finding for each absent object, at the first reference. Objects that were rejected have their own.
+    pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
+        let errors = rejections.iter().filter(|finding| finding.is_error());
+        let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
+        let absent = self.0.iter().filter(|(key, _)| !rejected.contains(key));
+        absent
+            .map(|(key, uses)| finding(store, key, uses.path.clone()).about(uses.referrer.clone()))
+            .collect()
+    }
+
+    /// Valid objects in place of the absent ones. Gateways and ListenerSets have none: their listeners cannot be guessed.
+    pub(super) fn placeholders(&self) -> Result<Vec<Object>, rcgen::Error> {
+        let generated = rcgen::generate_simple_self_signed([])?;
+        let (certificate, private_key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
+        let placeholders = self.0.iter().filter_map(|(key, uses)| {
+            let (field, content) = match key.kind {
+                Kind::Service => ("spec", json!({"ports": uses.service_ports()})),
+                Kind::Secret => (
+                    "stringData",
+                    json!({"tls.crt": certificate, "tls.key": private_key, "ca.crt": certificate}),
+                ),
+                Kind::ConfigMap => ("data", json!({"ca.crt": certificate})),
+                Kind::ClusterTrustBundle => ("spec", json!({"trustBundle": certificate})),
+                Kind::GatewayClass => ("spec", json!({"controllerName": NATIVE_CONTROLLER})),
+                Kind::EnvoyProxy => ("spec", json!({})),
+                Kind::Backend => {
+                    ("spec", json!({"endpoints": [{"fqdn": {"hostname": "backend.invalid", "port": 80}}]}))
+                }
+                _ => return None,
+            };
+            let metadata = json!({"name": &*key.name, "namespace": &*key.namespace});
+            let (api_version, kind) = (key.kind.api_version(), key.kind.as_str());
+            admit(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, field: content}))
+                .object
+        });
+        Ok(placeholders.collect())
+    }
+}
+
+impl Uses {
+    fn new(referrer: &Object, references: &[(FieldPath, &Value)]) -> Self {
+        let path = references.first().map_or(FieldPath::ROOT, |(path, _)| path.clone());
+        Self { referrer: referrer.key(), path, ports: BTreeSet::new(), sections: BTreeSet::new() }
+    }
+
+    fn add(&mut self, references: &[(FieldPath, &Value)]) {
+        for (_, reference) in references {
+            self.ports.extend(reference.get("port").and_then(Value::as_u64));
+            self.sections.extend(reference.get("sectionName").and_then(Value::as_str).map(str::to_owned));
+        }
+    }
+
+    /// Every port that is referred to, over TCP and UDP, and one for each port name.
+    fn service_ports(&self) -> Vec<Value> {
+        let port = |name: &str, number: u64, protocol: &str| json!({"name": name, "port": number, "protocol": protocol});
+        let numbered = self.ports.iter().flat_map(|number| {
+            [
+                port(&format!("any-tcp-{number}"), *number, "TCP"),
+                port(&format!("any-udp-{number}"), *number, "UDP"),
+            ]
+        });
+        let unused = (1..).filter(|number| !self.ports.contains(number));
+        let names = self.sections.iter().map(String::as_str).chain(["any-other"]);
+        numbered.chain(names.zip(unused).map(|(name, number)| port(name, number, "TCP"))).collect()
+    }
+}
+
+/// A Secret or ConfigMap without content, as is written for a controller to fill.
+fn is_filled_in_later(object: &Object) -> bool {
+    match object {
+        Object::Secret(secret) => secret.data.keys().all(|key| secret.get(key).is_none_or(<[u8]>::is_empty)),
+        Object::ConfigMap(map) => {
+            map.data.iter().flatten().all(|(_, text)| text.is_empty())
+                && map.binary_data.iter().flatten().next().is_none()
+        }
+        _ => false,
+    }
+}
+
+/// Collects the references to an object below a value. They have their kind written out, since defaults are set.
+fn find_references<'a>(
+    value: &'a Value,
+    path: &FieldPath,
+    target: &ObjectKey,
+    found: &mut Vec<(FieldPath, &'a Value)>,
+) {
+    let has = |field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
+    if has("name", &target.name) && has("kind", target.kind.as_str()) {
+        found.push((path.clone(), value));
+    } else if target.kind == Kind::GatewayClass && has("gatewayClassName", &target.name) {
+        found.push((path.field("gatewayClassName"), value));
+    }
+    for (name, field) in value.as_object().into_iter().flatten() {
+        find_references(field, &path.field(name), target, found);
+    }
+    for (index, item) in value.as_array().into_iter().flatten().enumerate() {
+        find_references(item, &path.clone().then(Step::Index(index)), target, found);
+    }
+}
+
+/// A note, or a warning where a name is one character off or the kind is one that nothing generates.
+fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
+    if store.get(key).is_some() {
+        return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));
+    }
+    let message = format!("{key} is not in these files");
+    let bucket = if key.kind.is_namespaced() {
+        Bucket::in_namespace(key.kind, &*key.namespace)
+    } else {
+        Bucket::all(key.kind)
+    };
+    let near =
+        store.keys(&bucket).take(COMPARED).find(|other| strsim::osa_distance(&key.name, &other.name) == 1);
+    if let Some(near) = near {
+        return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message)
+            .with_hint(format!("did you mean {}?", near.name));
+    }
+    if store.get(&ObjectKey::new(key.kind, "default", &*key.name)).is_some() {
+        let hint = "there is one in namespace default or without a namespace: if kustomize or Flux sets it, check the rendered output";
+        return Diagnostic::new(&EXTERNAL_OBJECT, path, message).with_hint(hint);
+    }
+    let is_hand_written = matches!(key.kind, Kind::Backend | Kind::EnvoyProxy);
+    Diagnostic::new(if is_hand_written { &OBJECT_PROBABLY_MISSING } else { &EXTERNAL_OBJECT }, path, message)
+}

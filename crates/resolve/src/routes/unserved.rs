@@ -1,0 +1,57 @@
+//! Routes that are attached to listeners which are not served.
+//!
+//! Such a route stays `Accepted=True` and is counted (semantics 1.6, 1.16, 2.2), so its message has to say it.
+
+use portcullis_api::FieldPath;
+
+use crate::attachment::Attachment;
+use crate::causes::{Cause, ROUTE_NOT_SERVED, ROUTE_PARTLY_SERVED};
+use crate::finding::Finding;
+use crate::listeners::{Unserved, UnservedListeners};
+use crate::view::View;
+
+/// Listeners that a message names at most.
+const NAMED: usize = 3;
+
+/// How far a route is not served through one parent.
+pub(super) struct UnservedRoute {
+    cause: &'static Cause,
+    message: String,
+    /// Whether the engine has logged every cause; one line for each route would only repeat it.
+    is_reported: bool,
+}
+
+/// Nothing if the route is not attached, or if all listeners that it is attached to are served.
+pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
+    let attached = attachment.listeners.as_ref().ok()?;
+    let all = view.get(&UnservedListeners { owner: attachment.parent.clone() });
+    let unserved: Vec<&Unserved> = all.iter().filter(|one| attached.contains(&one.listener)).collect();
+    if unserved.is_empty() {
+        return None;
+    }
+    let (cause, verdict) = match unserved.len() == attached.len() {
+        true => (&ROUTE_NOT_SERVED, "nothing serves"),
+        false => (&ROUTE_PARTLY_SERVED, "only some listeners serve"),
+    };
+    let named = unserved.iter().take(NAMED).map(|one| format!("listener {}: {}", one.listener, one.why));
+    let more = (unserved.len() > NAMED).then(|| format!("and {} more", unserved.len() - NAMED));
+    let reasons = named.chain(more).collect::<Vec<_>>().join("; ");
+    let parent = &attachment.parent;
+    let message = format!(
+        "{verdict} the route through {} {}/{} ({reasons})",
+        parent.kind, parent.namespace, parent.name
+    );
+    Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|one| one.is_reported) })
+}
+
+impl UnservedRoute {
+    /// The message of `Accepted=True`.
+    pub(super) fn accepted_message(&self) -> String {
+        format!("the route is accepted, but {}", self.message)
+    }
+
+    /// The finding at the route's `parentRef`.
+    pub(super) fn finding(&self, path: FieldPath) -> Option<Finding> {
+        (!self.is_reported).then(|| Finding::new(self.cause, path, self.message.as_str()))
+    }
+}
