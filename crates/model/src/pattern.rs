@@ -1,90 +1,160 @@
 //! Regular expressions in the subset that all engines share.
 
+mod compiled;
+mod repetition;
+
 use std::sync::Arc;
 
 use regex_automata::meta::Regex;
+use regex_automata::nfa::thompson::WhichCaptures;
 use regex_automata::util::syntax;
+use regex_syntax::ast::{self, Ast};
 
-/// Bytes that one compiled pattern may take; beyond it the pattern is refused in every engine.
-pub(crate) const PATTERN_SIZE_LIMIT: usize = 256 * 1024;
+use compiled::Compiled;
 
 /// A regular expression that matches a whole text, in time linear in the text.
 ///
 /// The common subset of RE2 and Rust's regex: no look-around, no back-references, ASCII classes (`\d`, `\w`,
 /// `\s`, `\b`), no Unicode properties and no Rust-only class operations.
 #[derive(Clone, Debug)]
-pub struct Pattern {
-    text: Arc<str>,
-    regex: Regex,
-}
+pub struct Pattern(Arc<Compiled>);
 
 /// Why a regular expression is not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct PatternError(String);
+#[error(transparent)]
+pub struct PatternError(Reason);
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum Reason {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("the expression compiles to more than {} bytes", Pattern::MAX_BYTES)]
+    TooLarge,
+}
+
+impl PatternError {
+    /// Whether the expression is well-formed, and rejected for its compiled size alone.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        self.0 == Reason::TooLarge
+    }
+
+    fn syntax(message: impl Into<String>) -> Self {
+        Self(Reason::Syntax(message.into()))
+    }
+}
 
 impl Pattern {
-    /// Compiles an expression.
+    /// Bytes that the automaton of one pattern may take; beyond it the pattern is refused in every engine.
+    pub const MAX_BYTES: usize = 256 * 1024;
+
+    /// Up to this many [`repetition_bytes`](Self::repetition_bytes) a pattern costs about what any other does. Room for
+    /// two UUIDs.
+    pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
+
+    /// Compiles an expression, or shares the automaton of an equal one that is in use.
     ///
     /// # Errors
     /// When it does not parse, is not in the common subset, or compiles to more than the size limit.
     pub fn new(text: &str) -> Result<Pattern, PatternError> {
-        reject_rust_only(text)?;
-        let anchored = format!("^(?:{text})$");
-        // On its own, so that an unbalanced `)` cannot end our own group.
-        regex_syntax::ast::parse::Parser::new().parse(text).map_err(|e| PatternError(parse_fault(&e)))?;
+        if let Some(compiled) = Compiled::find(text) {
+            return Ok(Pattern(compiled));
+        }
+        parse(text)?;
+        // Nothing reads capture groups, and the one-pass DFA that serves them is the largest part by far.
+        let config = Regex::config()
+            .utf8_empty(false)
+            .which_captures(WhichCaptures::Implicit)
+            .onepass(false)
+            .nfa_size_limit(Some(Self::MAX_BYTES));
         let regex = Regex::builder()
             .syntax(syntax::Config::new().unicode(false).utf8(false).dot_matches_new_line(false))
-            .configure(
-                Regex::config()
-                    .utf8_empty(false)
-                    .nfa_size_limit(Some(PATTERN_SIZE_LIMIT))
-                    .onepass_size_limit(Some(PATTERN_SIZE_LIMIT)),
-            )
-            .build(&anchored)
-            .map_err(|e| PatternError(describe(&e)))?;
-        Ok(Pattern { text: text.into(), regex })
+            .configure(config)
+            .build(&format!("^(?:{text})$"))
+            .map_err(|error| describe(&error))?;
+        Ok(Pattern(Compiled::intern(text, regex)))
+    }
+
+    /// The bytes that counted repetitions (`x{1000}`) add to an expression when it is compiled, estimated from its text
+    /// alone; 0 if it does not parse. All else compiles to a size in proportion to the text.
+    #[must_use]
+    pub fn repetition_bytes(text: &str) -> usize {
+        repetition::added_bytes(text)
+    }
+
+    /// A pattern that matches all that an expression matches, and more, within [`Self::FREE_REPETITION_BYTES`]. Its
+    /// text is no shorter, so it ranks no lower.
+    ///
+    /// # Errors
+    /// As [`Pattern::new`], except for the size of repetitions.
+    pub fn superset(text: &str) -> Result<Pattern, PatternError> {
+        /// Repetitions that are still required, where that is cheap: short texts then stay with other rules.
+        const REQUIRED: u32 = 32;
+        let ast = parse(text)?;
+        let close = repetition::relaxed(text, &ast, REQUIRED);
+        if Self::repetition_bytes(&close) <= Self::FREE_REPETITION_BYTES {
+            Self::new(&close)
+        } else {
+            Self::new(&repetition::relaxed(text, &ast, 1))
+        }
+    }
+
+    /// Checks an expression that only an engine will compile, at a cost in proportion to its text.
+    ///
+    /// # Errors
+    /// As [`Pattern::new`], with the size estimated.
+    pub fn validate(text: &str) -> Result<(), PatternError> {
+        Self::superset(text)?;
+        // The estimate is of two automata, the limit of each.
+        let fits = Self::repetition_bytes(text) <= 2 * Self::MAX_BYTES;
+        if fits { Ok(()) } else { Err(PatternError(Reason::TooLarge)) }
     }
 
     /// The expression as written.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.text
+        &self.0.text
     }
 
     /// Whether the whole text matches.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        self.regex.is_match(text)
+        self.0.regex.is_match(text)
     }
 }
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Pattern) -> bool {
-        self.text == other.text
+        self.0.text == other.0.text
     }
 }
 
 impl Eq for Pattern {}
 
-/// In one line, since conditions and diagnostics quote it; the error's own text draws the expression.
-fn parse_fault(error: &regex_syntax::ast::Error) -> String {
-    format!("{} at character {}", error.kind(), error.span().start.column)
+/// Parses an expression on its own, so that an unbalanced `)` cannot end the group that anchors it.
+fn parse(text: &str) -> Result<Ast, PatternError> {
+    let ast = ast::parse::Parser::new().parse(text).map_err(|error| parse_fault(&error))?;
+    reject_rust_only(&ast)?;
+    Ok(ast)
 }
 
-fn describe(error: &regex_automata::meta::BuildError) -> String {
+/// In one line, since conditions and diagnostics quote it; the error's own text draws the expression.
+fn parse_fault(error: &ast::Error) -> PatternError {
+    PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
+}
+
+fn describe(error: &regex_automata::meta::BuildError) -> PatternError {
     match (error.syntax_error(), error.size_limit()) {
         (Some(regex_syntax::Error::Parse(error)), _) => parse_fault(error),
-        (Some(regex_syntax::Error::Translate(error)), _) => error.kind().to_string(),
-        (Some(other), _) => other.to_string(),
-        (None, Some(limit)) => format!("the expression compiles to more than {limit} bytes"),
-        (None, None) => error.to_string(),
+        (Some(regex_syntax::Error::Translate(error)), _) => PatternError::syntax(error.kind().to_string()),
+        (Some(other), _) => PatternError::syntax(other.to_string()),
+        (None, Some(_)) => PatternError(Reason::TooLarge),
+        (None, None) => PatternError::syntax(error.to_string()),
     }
 }
 
 /// What Rust's syntax takes and RE2's does not: class operations `[a&&b]`, nested classes and comments by `x`.
-fn reject_rust_only(text: &str) -> Result<(), PatternError> {
-    use regex_syntax::ast::{self, Ast, visit};
+fn reject_rust_only(ast: &Ast) -> Result<(), PatternError> {
     struct Check;
     impl ast::Visitor for Check {
         type Output = ();
@@ -112,13 +182,10 @@ fn reject_rust_only(text: &str) -> Result<(), PatternError> {
             Err("class operations (&&, --, ~~) are not in the common subset")
         }
     }
-    let Ok(ast) = ast::parse::Parser::new().parse(text) else {
-        return Ok(()); // the compiler's own message is better
-    };
-    visit(&ast, Check).map_err(|why| PatternError(why.to_owned()))
+    ast::visit(ast, Check).map_err(PatternError::syntax)
 }
 
-fn check_flags(flags: &regex_syntax::ast::Flags) -> Result<(), &'static str> {
+fn check_flags(flags: &ast::Flags) -> Result<(), &'static str> {
     use regex_syntax::ast::{Flag, FlagsItemKind};
     let foreign = flags.items.iter().any(|item| {
         matches!(item.kind, FlagsItemKind::Flag(Flag::Unicode | Flag::IgnoreWhitespace | Flag::CRLF))
@@ -126,7 +193,7 @@ fn check_flags(flags: &regex_syntax::ast::Flags) -> Result<(), &'static str> {
     if foreign { Err("the flags u, x and R are not in the common subset") } else { Ok(()) }
 }
 
-fn check_assertion(kind: &regex_syntax::ast::AssertionKind) -> Result<(), &'static str> {
+fn check_assertion(kind: &ast::AssertionKind) -> Result<(), &'static str> {
     use regex_syntax::ast::AssertionKind::{
         EndLine, EndText, NotWordBoundary, StartLine, StartText, WordBoundary,
     };
@@ -167,6 +234,52 @@ mod tests {
 
     #[test]
     fn a_pattern_over_the_size_limit_is_refused() {
-        assert!(Pattern::new("(?:a{1000}){1000}").is_err());
+        let text = "(?:a{1000}){1000}";
+        assert!(Pattern::new(text).unwrap_err().is_too_large());
+        assert!(Pattern::validate(text).unwrap_err().is_too_large());
+        assert!(!Pattern::validate("a{1000}(").unwrap_err().is_too_large());
+        assert_eq!(Pattern::validate("a{1000}"), Ok(()));
+    }
+
+    #[test]
+    fn the_estimate_covers_what_repetitions_add_and_is_at_most_four_times_that() {
+        let memory = |text: &str| Pattern::new(text).unwrap().0.regex.memory_usage();
+        for operand in
+            ["a", "abc", ".", "[a-z0-9-]", "(a|bc|[de]f)", "(?i:word)", r"(\w+/)", "[acegikmoqsuwy]"]
+        {
+            for count in ["{200}", "{1,200}", "{200,}"] {
+                let text = format!("{operand}{count}");
+                let (added, estimate) = (memory(&text) - memory(operand), Pattern::repetition_bytes(&text));
+                assert!(added <= estimate + 256 && estimate <= 4 * added, "{text}: {added}, not {estimate}");
+            }
+        }
+    }
+
+    #[test]
+    fn ordinary_expressions_are_within_the_free_size() {
+        let uuid = "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}";
+        assert!(Pattern::repetition_bytes(&format!("/a/{uuid}/b/{uuid}")) <= Pattern::FREE_REPETITION_BYTES);
+        assert_eq!(["/v[0-9]+/.*", r"/\{a\}", "a{1000}("].map(Pattern::repetition_bytes), [0, 0, 0]);
+    }
+
+    #[test]
+    fn a_superset_is_cheap_no_shorter_and_matches_what_the_expression_matches() {
+        let cases = [
+            ("/[a-z]{1,2000}", "/()()[a-z]{1,}", "/abc".to_owned()),
+            ("/x{5000}", "/()x{32,}", format!("/{}", "x".repeat(5000))),
+            (
+                "^/é(a{100}b){100}$",
+                "^/é()(a{1,}b){1,}$",
+                format!("/é{}", format!("{}b", "a".repeat(100)).repeat(100)),
+            ),
+            ("a{300}??b", "a{32,}??b", "b".to_owned()),
+            ("a{3000}*b", "()a{32,}*b", "b".to_owned()),
+        ];
+        for (text, expected, matching) in cases {
+            let superset = Pattern::superset(text).unwrap();
+            assert_eq!(superset.as_str(), expected);
+            assert!(expected.len() >= text.len() && superset.matches(matching.as_bytes()), "{text}");
+            assert!(Pattern::repetition_bytes(expected) <= Pattern::FREE_REPETITION_BYTES, "{text}");
+        }
     }
 }

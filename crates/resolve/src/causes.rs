@@ -249,6 +249,9 @@ causes! {
     RULE_BESIDE_REDIRECT = "PC0421" Info "",
         "a rule that redirects sends no request to a backend, so what changes or copies requests has no effect",
         "take RequestHeaderModifier and RequestMirror out of the rule";
+    RULE_PATTERN_BUDGET = "PC0422" Error "UnsupportedValue",
+        "the regular expressions of the namespace need too much memory, so the rule responds with 500",
+        "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",

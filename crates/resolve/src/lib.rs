@@ -32,6 +32,7 @@ mod memo;
 mod namespaces;
 mod origin;
 mod outcome;
+mod pattern_budget;
 mod refused;
 mod refused_by_engine;
 mod resolver;
@@ -49,5 +50,6 @@ pub use envoy_proxy::{
 pub use gateways::Governance;
 pub use listeners::Protocol;
 pub use outcome::Status;
+pub use pattern_budget::PATTERN_BUDGET_BYTES;
 pub use resolver::{Changed, Resolved, Resolver, resolve};
 pub use status_size::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};

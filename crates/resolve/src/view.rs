@@ -20,7 +20,7 @@ use portcullis_api::secret::Secret;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{
-    AncestorEntry, BindOutcome, BindPoint, Bucket, PublishedAddress, Refusal, ReportKey, Store, Transport,
+    AncestorEntry, BindOutcome, BindPoint, Bucket, By, PublishedAddress, Refusal, ReportKey, Store, Transport,
 };
 
 use crate::engine::Engine;
@@ -152,6 +152,11 @@ impl<'a> View<'a> {
     /// The objects of a kind that refer to an object otherwise.
     pub(crate) fn referring(&self, kind: Kind, target: &ObjectKey) -> Vec<ObjectKey> {
         self.bucket(Bucket::referring(kind, target.clone()))
+    }
+
+    /// The routes of a kind whose regular expressions may have counted repetitions.
+    pub(crate) fn with_repetitions(&self, kind: Kind) -> Vec<ObjectKey> {
+        self.bucket(Bucket { kind, by: By::Repetitions })
     }
 
     /// The objects of a kind in a namespace.

@@ -30,6 +30,8 @@ pub enum By {
     /// They refer to this object otherwise: `backendRefs`, `certificateRefs`, `caCertificateRefs`,
     /// `parametersRef`, the references within filters.
     Reference(ObjectKey),
+    /// Routes with a regular expression that may have a counted repetition: it contains a `{`.
+    Repetitions,
 }
 
 impl Bucket {

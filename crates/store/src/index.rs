@@ -1,7 +1,7 @@
 //! The buckets and who is in them.
 
 use crate::bucket::{Bucket, By};
-use crate::{Report, references};
+use crate::{Report, each_regular_expression, references};
 use hashbrown::{HashMap, HashSet};
 use portcullis_api::{Object, ObjectKey};
 use std::collections::BTreeSet;
@@ -95,6 +95,11 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
     });
     references::others(object, &key.namespace, &mut |target| {
         buckets.insert(Bucket::referring(kind, target));
+    });
+    each_regular_expression(object, &mut |text| {
+        if text.contains('{') {
+            buckets.insert(Bucket { kind, by: By::Repetitions });
+        }
     });
     buckets
 }

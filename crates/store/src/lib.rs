@@ -15,6 +15,7 @@ mod bucket;
 mod change;
 mod index;
 mod references;
+mod regular_expressions;
 mod report;
 mod store;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod tests;
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
 pub use references::{PARAMETERS_NAMESPACE, SERVICE_NAME, each_target};
+pub use regular_expressions::each_regular_expression;
 pub use report::{
     AncestorEntry, BindFailure, BindOutcome, BindPoint, PublishedAddress, Refusal, Report, ReportKey,
     Transport,

@@ -33,7 +33,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let path = FieldPath::of("spec").fields("telemetry.metrics");
     let patterns = metrics.matches.iter().enumerate().filter_map(|(index, wanted)| {
         let is_pattern = wanted.match_type == Some(StringMatchType::RegularExpression);
-        let error = is_pattern.then(|| Pattern::new(&wanted.value).err()).flatten()?;
+        let error = is_pattern.then(|| Pattern::validate(&wanted.value).err()).flatten()?;
         let path = path.field("matches").index(index).field("value");
         let message = format!("{path}: {error}");
         Some(Finding::new(&PROXY_VALUE, path, message))

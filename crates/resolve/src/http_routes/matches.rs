@@ -6,25 +6,30 @@ use portcullis_api::FieldPath;
 use portcullis_api::http_route::{
     HttpMethod, HttpPathMatch, HttpQueryParamMatch, HttpRouteMatch, PathMatchType, ValueMatchType,
 };
-use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, Pattern, QueryMatch, ValueMatch};
+use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, QueryMatch, ValueMatch};
 
 use crate::causes::RULE_VALUE;
 use crate::finding::Finding;
+use crate::pattern_budget::PatternCompiler;
 
 /// A match, or everything that keeps it from being one.
-pub(super) fn read(source: &HttpRouteMatch, path: &FieldPath) -> Result<Match, Vec<Finding>> {
+pub(super) fn read(
+    source: &HttpRouteMatch,
+    path: &FieldPath,
+    patterns: &PatternCompiler<'_>,
+) -> Result<Match, Vec<Finding>> {
     let mut faults = Vec::new();
     let mut take = |path: FieldPath, fault: String| faults.push(Finding::new(&RULE_VALUE, path, fault));
-    let path_match = read_path(&source.path).map_err(|fault| take(path.field("path"), fault)).ok();
+    let path_match = read_path(&source.path, patterns).map_err(|fault| take(path.field("path"), fault)).ok();
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
         name: header.name.as_str(),
         value: header.value.as_str(),
     });
-    let headers = read_headers(headers, &path.field("headers"), &mut take);
+    let headers = read_headers(headers, &path.field("headers"), patterns, &mut take);
     let mut query: Vec<QueryMatch> = Vec::new();
     for (index, parameter) in source.query_params.iter().enumerate() {
-        match read_query(parameter) {
+        match read_query(parameter, patterns) {
             Ok(parameter) if query.iter().any(|earlier| earlier.name == parameter.name) => {}
             Ok(parameter) => query.push(parameter),
             Err(fault) => take(path.field("queryParams").index(index), fault),
@@ -40,13 +45,13 @@ pub(super) fn read(source: &HttpRouteMatch, path: &FieldPath) -> Result<Match, V
     }
 }
 
-fn read_path(path: &HttpPathMatch) -> Result<PathMatch, String> {
+fn read_path(path: &HttpPathMatch, patterns: &PatternCompiler<'_>) -> Result<PathMatch, String> {
     match &path.match_type {
         PathMatchType::Exact => Ok(PathMatch::Exact(Arc::clone(&path.value))),
         PathMatchType::PathPrefix => Ok(PathMatch::Prefix(
             path.value.strip_suffix('/').map_or_else(|| Arc::clone(&path.value), Arc::from),
         )),
-        PathMatchType::RegularExpression => pattern(&path.value).map(PathMatch::Regex),
+        PathMatchType::RegularExpression => patterns.compile(&path.value).map(PathMatch::Regex),
         PathMatchType::Other(other) => Err(format!("path match type {other} is not supported")),
     }
 }
@@ -62,11 +67,12 @@ pub(crate) struct Header<'a> {
 pub(crate) fn read_headers<'a>(
     source: impl Iterator<Item = Header<'a>>,
     path: &FieldPath,
+    patterns: &PatternCompiler<'_>,
     take: &mut impl FnMut(FieldPath, String),
 ) -> Vec<HeaderMatch> {
     let mut headers: Vec<HeaderMatch> = Vec::new();
     for (index, header) in source.enumerate() {
-        match read_header(&header) {
+        match read_header(&header, patterns) {
             Ok(header) if headers.iter().any(|earlier| earlier.name == header.name) => {}
             Ok(header) => headers.push(header),
             Err(fault) => take(path.index(index), fault),
@@ -75,25 +81,25 @@ pub(crate) fn read_headers<'a>(
     headers
 }
 
-fn read_header(header: &Header<'_>) -> Result<HeaderMatch, String> {
+fn read_header(header: &Header<'_>, patterns: &PatternCompiler<'_>) -> Result<HeaderMatch, String> {
     let name = HeaderName::new(header.name).ok_or_else(|| format!("{} is no header name", header.name))?;
-    Ok(HeaderMatch { name, value: value(header.match_type, header.value)? })
+    Ok(HeaderMatch { name, value: value(header.match_type, header.value, patterns)? })
 }
 
-fn read_query(parameter: &HttpQueryParamMatch) -> Result<QueryMatch, String> {
-    let value = value(&parameter.match_type, parameter.value.as_str())?;
+fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -> Result<QueryMatch, String> {
+    let value = value(&parameter.match_type, parameter.value.as_str(), patterns)?;
     Ok(QueryMatch { name: parameter.name.shared(), value })
 }
 
 /// A value of a match, by the match's type.
-pub(crate) fn value(match_type: &ValueMatchType, value: &str) -> Result<ValueMatch, String> {
+pub(crate) fn value(
+    match_type: &ValueMatchType,
+    value: &str,
+    patterns: &PatternCompiler<'_>,
+) -> Result<ValueMatch, String> {
     match match_type {
         ValueMatchType::Exact => Ok(ValueMatch::Exact(value.into())),
-        ValueMatchType::RegularExpression => pattern(value).map(ValueMatch::Regex),
+        ValueMatchType::RegularExpression => patterns.compile(value).map(ValueMatch::Regex),
         ValueMatchType::Other(other) => Err(format!("match type {other} is not supported")),
     }
-}
-
-fn pattern(text: &str) -> Result<Pattern, String> {
-    Pattern::new(text).map_err(|error| format!("regular expression {text:?}: {error}"))
 }

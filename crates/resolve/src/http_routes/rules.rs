@@ -22,6 +22,7 @@ use crate::causes::{
 use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
+use crate::pattern_budget::PatternCompiler;
 use crate::view::View;
 
 /// A rule of an HTTPRoute or GRPCRoute.
@@ -46,15 +47,17 @@ impl RuleOf<'_> {
     pub(crate) fn read(&self, view: &View<'_>) -> RuleMeaning {
         let path = FieldPath::of("spec").field("rules").index(self.index);
         let mut meaning = RuleMeaning::default();
+        let patterns = PatternCompiler::new(view, self.route);
         if self.route.kind == Kind::GrpcRoute {
             let Some(route) = view.grpc_route(self.route) else { return meaning };
             let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
-            let matches = meaning.read_matches(&rule.matches, &path, any_call, grpc_routes::read_match);
+            let matches =
+                meaning.read_matches(&rule.matches, &path, patterns, any_call, grpc_routes::read_match);
             return self.mean(view, &grpc_routes::as_http(rule), matches, meaning);
         }
         let Some(route) = view.http_route(self.route) else { return meaning };
         let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
-        let matches = meaning.read_matches(&rule.matches, &path, any_request, matches::read);
+        let matches = meaning.read_matches(&rule.matches, &path, patterns, any_request, matches::read);
         self.mean(view, rule, matches, meaning)
     }
 
@@ -104,19 +107,21 @@ impl RuleMeaning {
         &mut self,
         source: &[M],
         path: &FieldPath,
+        patterns: PatternCompiler<'_>,
         any: impl FnOnce() -> Match,
-        read: impl Fn(&M, &FieldPath) -> Result<Match, Vec<Finding>>,
+        read: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
     ) -> Vec<Match> {
         if source.is_empty() {
             return vec![any()];
         }
         let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
-            match read(source, &path.field("matches").index(index)) {
+            match read(source, &path.field("matches").index(index), &patterns) {
                 Ok(read) => matches.push(read),
                 Err(faults) => self.invalid.extend(faults),
             }
         }
+        self.invalid.extend(patterns.findings(path));
         matches
     }
 

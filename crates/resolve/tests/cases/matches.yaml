@@ -54,6 +54,22 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ /a(, ResolvedRefs: True/ResolvedRefs}]}
   model: {routes: {gw/web: []}}
 ---
+name: a regular expression that is too large keeps its requests from other rules, with a cheaper one that matches more
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:8080"]}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - {matches: [{path: {type: RegularExpression, value: "/admin/.{1,90000}"}}], backendRefs: [{name: app, port: 80}]}
+      - {matches: [{path: {type: RegularExpression, value: "/user/.{1,900}"}}], backendRefs: [{name: app, port: 80}]}
+expect:
+  HTTPRoute/r:
+    parents: [{ref: gw, Accepted: True/Accepted, PartiallyInvalid: True/UnsupportedValue ~ more than 262144 bytes}]
+  model:
+    rules: {r: ["500 rule_invalid", "app:80 1"]}
+    matches: {r: [["RegularExpression /admin/()()().{1,}"], ["RegularExpression /user/.{1,900}"]]}
+---
 name: what only one of the engines' dialects knows (look-around, back-references, Unicode classes) is an invalid value, in paths, headers and queries
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}

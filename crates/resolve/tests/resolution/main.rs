@@ -26,6 +26,8 @@ mod incremental;
 #[cfg(test)]
 mod invariants;
 #[cfg(test)]
+mod pattern_budget;
+#[cfg(test)]
 mod reached;
 #[cfg(test)]
 mod served;

@@ -121,8 +121,11 @@ impl Reached {
 
     /// What was expected and never seen.
     pub(crate) fn missed(&self) -> Vec<String> {
-        let causes =
-            causes().into_iter().map(|(code, summary)| (code.to_owned(), format!("{code} ({summary})")));
+        // The budget for regular expressions takes hundreds of them to reach: `pattern_budget` has its own property.
+        let causes = causes()
+            .into_iter()
+            .filter(|(code, _)| *code != "PC0422")
+            .map(|(code, summary)| (code.to_owned(), format!("{code} ({summary})")));
         let others =
             CONDITIONS.iter().chain(&TIE_BREAKS).map(|name| ((*name).to_owned(), (*name).to_owned()));
         let expected = causes.chain(others);

@@ -1,0 +1,163 @@
+//! The memory budget for the regular expressions of routes.
+//!
+//! An expression compiles to a size in proportion to its text, except for counted repetitions. Those to which
+//! repetitions add more than [`Pattern::FREE_REPETITION_BYTES`] are *large* and share [`PATTERN_BUDGET_BYTES`]; all others
+//! are always compiled, and their routes never read the budget. Sizes are estimated from the text, so the outcome depends
+//! on the objects alone.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{Age, Pattern, PatternError};
+use portcullis_store::each_regular_expression;
+
+use crate::age::age;
+use crate::causes::{Cause, RULE_PATTERN_BUDGET, RULE_VALUE};
+use crate::finding::Finding;
+use crate::memo::Query;
+use crate::view::View;
+
+/// Estimated bytes that counted repetitions may add to the large regular expressions of all routes together.
+pub const PATTERN_BUDGET_BYTES: usize = 128 << 20;
+
+/// What one expression is charged at most: compiling stops at its own size limit.
+const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
+
+/// What an expression costs, if it is large.
+fn charge(text: &str) -> Option<usize> {
+    let bytes = Pattern::repetition_bytes(text);
+    (bytes > Pattern::FREE_REPETITION_BYTES).then_some(bytes.min(MAX_CHARGE))
+}
+
+/// Compiles the expressions of one rule.
+pub(crate) struct PatternCompiler<'a> {
+    view: &'a View<'a>,
+    route: &'a ObjectKey,
+    /// Why expressions were replaced by cheaper ones.
+    replaced: RefCell<Vec<(&'static Cause, String)>>,
+}
+
+impl<'a> PatternCompiler<'a> {
+    pub(crate) fn new(view: &'a View<'a>, route: &'a ObjectKey) -> Self {
+        Self { view, route, replaced: RefCell::default() }
+    }
+
+    /// The pattern of an expression, or why it has none. One that is too large or over the budget becomes a cheap
+    /// superset, so that its requests do not fall through to another rule; [`Self::findings`] then fails the rule.
+    pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
+        let describe = |error: &PatternError| format!("regular expression {text:?}: {error}");
+        let reason = if charge(text).is_some() && !*self.view.get(&IsWithinBudget(self.route.clone())) {
+            let budget = PATTERN_BUDGET_BYTES >> 20;
+            let message =
+                format!("regular expression {text:?} exceeds the namespace's share of {budget} MiB");
+            (&RULE_PATTERN_BUDGET, message)
+        } else {
+            match Pattern::new(text) {
+                Err(error) if error.is_too_large() => (&RULE_VALUE, describe(&error)),
+                compiled => return compiled.map_err(|error| describe(&error)),
+            }
+        };
+        let superset = Pattern::superset(text).map_err(|error| describe(&error))?;
+        self.replaced.borrow_mut().push(reason);
+        Ok(superset)
+    }
+
+    /// What makes the rule at this path invalid although its matches were read: the first replaced expression.
+    pub(crate) fn findings(self, rule: &FieldPath) -> Option<Finding> {
+        let (cause, message) = self.replaced.into_inner().into_iter().next()?;
+        Some(Finding::new(cause, rule.field("matches"), message))
+    }
+}
+
+/// Whether the large expressions of a route are compiled. Keeps a change of the budget from the routes that it does not
+/// concern.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct IsWithinBudget(ObjectKey);
+
+impl Query for IsWithinBudget {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        view.get(&RoutesWithinBudget).contains(&self.0)
+    }
+}
+
+/// The large expressions of a route; none if it has none.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct DemandOf(ObjectKey);
+
+#[derive(Debug, PartialEq)]
+struct Demand {
+    age: Age,
+    charges: BTreeMap<Arc<str>, usize>,
+}
+
+impl Query for DemandOf {
+    type Value = Option<Demand>;
+
+    fn compute(&self, view: &View<'_>) -> Option<Demand> {
+        let route = view.object(&self.0)?;
+        let mut charges = BTreeMap::new();
+        each_regular_expression(route, &mut |text| {
+            if !charges.contains_key(text) {
+                charges.extend(charge(text).map(|bytes| (Arc::from(text), bytes)));
+            }
+        });
+        (!charges.is_empty()).then(|| Demand { age: age(route.metadata()), charges })
+    }
+}
+
+/// The routes whose large expressions are compiled.
+///
+/// Namespaces share the budget by max-min fairness: one that needs no more than an equal share gets all that it needs,
+/// whatever the others ask for.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct RoutesWithinBudget;
+
+impl Query for RoutesWithinBudget {
+    type Value = BTreeSet<ObjectKey>;
+
+    fn compute(&self, view: &View<'_>) -> BTreeSet<ObjectKey> {
+        let keys =
+            [Kind::HttpRoute, Kind::GrpcRoute].into_iter().flat_map(|kind| view.with_repetitions(kind));
+        let demands: Vec<_> = keys.map(|key| (view.get(&DemandOf(key.clone())), key)).collect();
+        let mut by_namespace: BTreeMap<&str, Vec<(&ObjectKey, &Demand)>> = BTreeMap::new();
+        for (demand, key) in &demands {
+            if let Some(demand) = &**demand {
+                by_namespace.entry(&key.namespace).or_default().push((key, demand));
+            }
+        }
+        let mut namespaces: Vec<_> = by_namespace.into_values().collect();
+        namespaces.sort_by_cached_key(|routes| total(routes));
+        let (mut left, mut within) = (PATTERN_BUDGET_BYTES, BTreeSet::new());
+        let count = namespaces.len();
+        for (index, routes) in namespaces.into_iter().enumerate() {
+            left -= grant(routes, left / (count - index), &mut within);
+        }
+        within
+    }
+}
+
+/// What the routes of a namespace need; an expression that several have counts once.
+fn total(routes: &[(&ObjectKey, &Demand)]) -> usize {
+    let distinct: BTreeMap<_, _> = routes.iter().flat_map(|(_, demand)| &demand.charges).collect();
+    distinct.into_values().sum()
+}
+
+/// Gives a namespace's share to its routes, the older first and of equally old ones the smaller; returns the bytes used.
+fn grant(mut routes: Vec<(&ObjectKey, &Demand)>, share: usize, within: &mut BTreeSet<ObjectKey>) -> usize {
+    routes.sort_by_cached_key(|(key, demand)| (demand.age, demand.charges.values().sum::<usize>(), *key));
+    let (mut used, mut compiled) = (0, BTreeSet::new());
+    for (key, demand) in routes {
+        let new = demand.charges.iter().filter(|(text, _)| !compiled.contains(text));
+        let needed: usize = new.map(|(_, bytes)| bytes).sum();
+        if used + needed <= share {
+            used += needed;
+            compiled.extend(demand.charges.keys());
+            within.insert(key.clone());
+        }
+    }
+    used
+}
