@@ -20,13 +20,16 @@ use serde_json::{Map, Value};
 
 use crate::{
     cel::node::Node,
-    diagnostic::Diagnostic,
+    diagnostic::{Capped, Diagnostic},
     field_path::{FieldPath, Step},
     kind::Kind,
     names::ObjectKey,
     object::Object,
     schema::{Schema, Served, Shape, served},
 };
+
+/// Diagnostics of one rule that are reported for one object; further ones are counted.
+pub const MAX_DIAGNOSTICS_PER_RULE: usize = 100;
 
 /// What admission says about one object.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,7 +87,7 @@ fn admit_with(status: Status, value: Value) -> Admitted {
         None => core_kinds::admit(kind, fields, &mut findings),
     };
     let object = object.filter(|_| !findings.refuse());
-    let mut diagnostics = findings.found;
+    let mut diagnostics = findings.found.into_vec();
     for diagnostic in &mut diagnostics {
         diagnostic.object.clone_from(&key);
         diagnostic.document.clone_from(&document);
@@ -178,12 +181,18 @@ fn each_child(
 }
 
 /// Findings so far, and the place that is being looked at.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Findings {
-    found: Vec<Diagnostic>,
+    found: Capped,
     path: FieldPath,
     /// Whether something was found that keeps the CEL rules from running.
     block_cel: bool,
+}
+
+impl Default for Findings {
+    fn default() -> Self {
+        Self { found: Capped::new(MAX_DIAGNOSTICS_PER_RULE), path: FieldPath::ROOT, block_cel: false }
+    }
 }
 
 impl Findings {
@@ -204,7 +213,7 @@ impl Findings {
     }
 
     fn refuse(&self) -> bool {
-        self.found.iter().any(Diagnostic::is_error)
+        self.found.has_error()
     }
 }
 

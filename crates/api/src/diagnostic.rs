@@ -1,5 +1,9 @@
 //! Diagnostics: what is wrong, where, and what to do about it, as values.
 
+mod capped;
+
+pub use capped::{Capped, grouped};
+
 use std::{fmt, path::PathBuf, sync::Arc};
 
 use crate::{field_path::FieldPath, names::ObjectKey, unread::Target};
@@ -112,12 +116,15 @@ pub struct Diagnostic {
     pub hint: Option<String>,
     /// Where it was written, filled in by whoever read the file.
     pub position: Option<Position>,
+    /// How many findings of its rule it stands for, if it is the count that ends a [`Capped`] list; else 0.
+    pub omitted: usize,
 }
 
 impl Diagnostic {
     /// A finding at a field, yet without object and position.
     pub fn new(rule: &'static Rule, path: FieldPath, message: impl Into<String>) -> Self {
-        Self { rule, object: None, document: None, path, message: message.into(), hint: None, position: None }
+        let message = message.into();
+        Self { rule, object: None, document: None, path, message, hint: None, position: None, omitted: 0 }
     }
 
     /// The same finding, about this object.

@@ -12,7 +12,9 @@ pub(crate) fn nearest_within<'a>(
     names: impl Iterator<Item = &'a str>,
 ) -> Option<&'a str> {
     let folded = written.to_lowercase();
+    let length = folded.chars().count();
     names
+        .filter(|name| name.chars().count().abs_diff(length) <= far) // no distance is less, and this is cheap
         .map(|name| (strsim::osa_distance(&folded, &name.to_lowercase()), name))
         .filter(|(distance, _)| *distance <= far)
         .min()

@@ -128,7 +128,9 @@ pub fn check_targets<'a>(
     diagnostics: &mut [Diagnostic],
     objects: impl Iterator<Item = (&'a ObjectKey, &'a Object)>,
 ) {
-    let mut policies = diagnostics.iter_mut().filter(|found| found.rule == &POLICY_NOT_READ).peekable();
+    // The targets of policies that are only counted are not known, so their count stays a warning.
+    let is_policy = |found: &&mut Diagnostic| found.rule == &POLICY_NOT_READ && found.omitted == 0;
+    let mut policies = diagnostics.iter_mut().filter(is_policy).peekable();
     if policies.peek().is_none() {
         return;
     }

@@ -1,12 +1,19 @@
 //! From the bytes of a file to the objects in it.
 
-use crate::limits::MAX_FILE_BYTES;
+mod explain;
+mod non_objects;
+mod sops;
+mod templates;
+
+use crate::kustomize::Kustomization;
+use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
 use crate::positions::{Layouts, Source, at};
-use crate::rules::{NOT_AN_OBJECT, NOT_UTF8, NOT_YAML, TOO_LARGE};
-use crate::yaml::{self, Content, Node, Place, Scalar};
-use portcullis_api::admission::{self, admit};
-use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
-use std::path::PathBuf;
+use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
+use crate::yaml::{self, Content, Fault, Node, Place, Scalar};
+use crate::{encoding, invisible};
+use portcullis_api::diagnostic::{Capped, grouped};
+use portcullis_api::{Admitted, Diagnostic, FieldPath, Kind, Object, ObjectKey, Position, admit};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The label that an API server gives every Namespace.
@@ -19,7 +26,10 @@ pub(crate) struct Contents {
     pub(crate) diagnostics: Vec<Diagnostic>,
     /// Some document could not be told apart: any object missing here may be the one it was.
     pub(crate) anonymous: bool,
-    layouts: Layouts,
+    /// The first document that is not a Kubernetes object and no error. It may be all that is left of the file.
+    pub(crate) non_object: Option<Position>,
+    /// The patch files that it names as a kustomization, relative to its folder.
+    pub(crate) patches: Vec<PathBuf>,
 }
 
 /// One object in a file.
@@ -33,89 +43,195 @@ pub(crate) struct Mention {
 
 /// Reads a file; an error is all that keeps it from being read, with what is wrong in the rest of it.
 pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, Vec<Diagnostic>> {
-    let text = text(file, bytes).map_err(|diagnostic| vec![*diagnostic])?;
-    let mut contents = Contents::default();
-    let mut faults = Vec::new();
-    yaml::parse(text, |document| match document {
-        Ok(node) => contents.document(file, &node),
-        Err(found) => faults.extend(found),
-    });
-    if faults.is_empty() {
-        return Ok(contents);
-    }
-    let faults = faults.into_iter().map(|fault| {
-        let diagnostic = Diagnostic::new(&NOT_YAML, FieldPath::ROOT, fault.message).at(at(file, fault.place));
-        Diagnostic { hint: fault.hint, ..diagnostic }
-    });
-    Err(contents.diagnostics.into_iter().chain(faults).collect())
-}
-
-fn text<'a>(file: &Arc<PathBuf>, bytes: &'a [u8]) -> Result<&'a str, Box<Diagnostic>> {
-    let start = Place { line: 1, column: 1 };
-    let refuse = |rule, place, message: String| {
-        Err(Box::new(Diagnostic::new(rule, FieldPath::ROOT, message).at(at(file, place))))
-    };
     if bytes.len() as u64 > MAX_FILE_BYTES {
-        return refuse(&TOO_LARGE, start, format!("larger than {} MiB", MAX_FILE_BYTES >> 20));
+        let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
+        return Err(vec![diagnostic(file, Fault::of(&TOO_LARGE, Place::START, message))]);
     }
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(error) => {
-            let valid = String::from_utf8_lossy(bytes.get(..error.valid_up_to()).unwrap_or_default());
-            return refuse(&NOT_UTF8, start.after(&valid), "a byte here is not UTF-8".into());
+    let text = encoding::decode(bytes).map_err(|fault| vec![diagnostic(file, fault)])?;
+    let mut documents = Documents::new(file);
+    yaml::parse(&text, |document| match document {
+        Ok(node) => documents.document(&node),
+        Err(faults) => faults.into_iter().for_each(|fault| documents.fault(fault)),
+    });
+    let (diagnostics, mut faults) = (documents.diagnostics.into_vec(), documents.faults.into_vec());
+    let Some(first) = faults.first_mut() else { return Ok(Contents { diagnostics, ..documents.contents }) };
+    if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
+        let lines = lines_up_to(&text, position.line);
+        if let Some(template) = templates::unparsed(file, &text, &lines) {
+            return Err(vec![template.at(position)]);
         }
-    };
-    match text.split_once(is_forbidden) {
-        Some((before, _)) => {
-            refuse(&NOT_YAML, start.after(before), "a control character, which YAML does not allow".into())
-        }
-        None => Ok(text),
+        explain::syntax_error(first, &lines);
     }
+    Err(diagnostics.into_iter().chain(faults).collect())
 }
 
-/// Characters that YAML allows only as escapes (YAML 1.1 §5.1).
-fn is_forbidden(c: char) -> bool {
-    c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{85}')
+fn diagnostic(file: &Arc<PathBuf>, fault: Fault) -> Diagnostic {
+    let diagnostic = Diagnostic::new(fault.rule, FieldPath::ROOT, fault.message).at(at(file, fault.place));
+    Diagnostic { hint: fault.hint, ..diagnostic }
 }
 
-impl Contents {
-    /// Takes a document: an object, or a `List` of them.
-    fn document(&mut self, file: &Arc<PathBuf>, node: &Node) {
-        match list_items(node) {
-            Some((items, kind, version)) => {
-                for item in items {
-                    self.document(file, &of_list(item, kind, version));
-                }
-            }
-            None => self.object(file, node),
+/// A line and the two before it, with their numbers: a parser may notice an error a little after its cause.
+fn lines_up_to(text: &str, last: u32) -> Vec<(u32, &str)> {
+    (1..=last).zip(text.lines()).skip_while(|(number, _)| last - number > 2).collect()
+}
+
+/// Whether a text names an API group of the Gateway API or of Envoy Gateway.
+pub(crate) fn mentions_gateway_api(text: &str) -> bool {
+    text.contains("gateway.networking.") || text.contains("gateway.envoyproxy.")
+}
+
+/// A folder as an argument of a command in a hint.
+pub(crate) fn folder_argument(folder: Option<&Path>) -> std::path::Display<'_> {
+    folder.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")).display()
+}
+
+/// Takes the documents of one file.
+struct Documents<'a> {
+    file: &'a Arc<PathBuf>,
+    contents: Contents,
+    layouts: Layouts,
+    diagnostics: Capped,
+    /// What keeps the whole file from being used.
+    faults: Capped,
+    rejected_nodes: usize,
+    /// Whether the last document was an object of a kind that is read.
+    follows_object: bool,
+}
+
+impl<'a> Documents<'a> {
+    fn new(file: &'a Arc<PathBuf>) -> Self {
+        Self {
+            file,
+            contents: Contents::default(),
+            layouts: Layouts::default(),
+            diagnostics: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            faults: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            rejected_nodes: 0,
+            follows_object: false,
         }
     }
 
-    fn object(&mut self, file: &Arc<PathBuf>, node: &Node) {
-        if !matches!(node.content, Content::Mapping(_)) {
-            let message = "a document that is not a mapping";
-            let diagnostic = Diagnostic::new(&NOT_AN_OBJECT, FieldPath::ROOT, message);
-            self.diagnostics.push(diagnostic.at(at(file, node.place)));
-            self.anonymous = true;
+    fn fault(&mut self, fault: Fault) {
+        self.faults.push(diagnostic(self.file, fault));
+    }
+
+    fn report(&mut self, diagnostic: Diagnostic, node: &Node) {
+        self.diagnostics.push(diagnostic.at(at(self.file, node.place)));
+    }
+
+    /// Takes a document: another tool's file, or objects.
+    fn document(&mut self, node: &Node) {
+        let follows_object = std::mem::take(&mut self.follows_object);
+        if let Some(Kustomization { diagnostic, patches }) = Kustomization::of(self.file, node) {
+            self.contents.patches.extend(patches);
+            self.report(diagnostic, node);
+        } else if let Some(chart) = templates::chart(self.file, node) {
+            self.report(chart, node);
+        } else if non_objects::is_untyped(node) && !non_objects::is_damaged_object(node, follows_object) {
+            let message = "not a Kubernetes object: it has neither apiVersion nor kind";
+            self.report(Diagnostic::new(&NOT_A_MANIFEST, FieldPath::ROOT, message), node);
+            self.note_non_object(node);
+        } else {
+            self.objects(node);
+        }
+    }
+
+    fn note_non_object(&mut self, node: &Node) {
+        self.contents.non_object.get_or_insert_with(|| at(self.file, node.place));
+        self.contents.anonymous = true;
+    }
+
+    /// Takes an object, or a `List` of them.
+    fn objects(&mut self, node: &Node) {
+        if self.rejected_nodes > MAX_REJECTED_NODES {
             return;
         }
-        let source = self.layouts.source(file, node);
-        let admitted = admit(node.to_json());
-        self.anonymous |= admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error);
+        if let Some((items, kind, version)) = list_items(node) {
+            return items.iter().for_each(|item| self.objects(&of_list(item, kind, version)));
+        }
+        match &node.content {
+            Content::Mapping(_) => self.object(node),
+            content => {
+                self.report(not_a_mapping(content), node);
+                self.contents.anonymous = true;
+            }
+        }
+    }
+
+    fn object(&mut self, node: &Node) {
+        let nodes = node.count();
+        if nodes > MAX_OBJECT_NODES {
+            return self.fault(Fault::object_too_large(node.place));
+        }
+        let source = self.layouts.source(self.file, node);
+        let admitted = judge(self.file, node);
+        self.follows_object = admitted.key.is_some();
+        if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
+            self.contents.anonymous = true;
+        } else if node.get("metadata").is_none() {
+            self.note_non_object(node); // a file that ends within `kind` names a kind that is not read
+        }
         self.diagnostics.extend(admitted.diagnostics.into_iter().map(|diagnostic| {
             let position = source.locate(&diagnostic.path);
-            with_quotes(diagnostic, node).at(position)
+            explain::with_cause(diagnostic, node).at(position)
         }));
-        if let Some(key) = admitted.key {
-            self.mentions.push(Mention { key, object: admitted.object.map(completed), source });
+        let Some(key) = admitted.key else { return };
+        if admitted.object.is_none() {
+            self.count_rejected(nodes, node.place);
         }
+        self.contents.mentions.push(Mention { key, object: admitted.object.map(completed), source });
+    }
+
+    fn count_rejected(&mut self, nodes: usize, place: Place) {
+        self.rejected_nodes += nodes;
+        if self.rejected_nodes > MAX_REJECTED_NODES {
+            let limit = grouped(MAX_REJECTED_NODES);
+            let message =
+                format!("the rejected objects up to here have more than {limit} nodes; reading stops");
+            self.fault(Fault::of(&TOO_MANY_REJECTED, place, message));
+        }
+    }
+}
+
+/// Admits an object, unless its text shows that it is not what its author means; then that is the diagnostic.
+fn judge(file: &Path, node: &Node) -> Admitted {
+    let mut admitted = admit(node.to_json());
+    let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
+    let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
+        .or_else(|| explain::invisible_name(node, &admitted.diagnostics));
+    match cause {
+        Some(cause) => admitted.diagnostics = vec![cause],
+        None if templates::replace_errors(file, node, &mut admitted.diagnostics) => {}
+        None => return admitted,
+    }
+    if let Some(cause) = admitted.diagnostics.first_mut() {
+        (cause.object, cause.document) = (admitted.key.clone(), document);
+    }
+    admitted.object = None;
+    admitted
+}
+
+fn not_a_mapping(content: &Content) -> Diagnostic {
+    let diagnostic = |message: String| Diagnostic::new(&NOT_AN_OBJECT, FieldPath::ROOT, message);
+    let message = "a document that is not a mapping";
+    match content {
+        Content::Scalar(scalar) => match invisible::find(&scalar.text) {
+            Some(character) => {
+                diagnostic(format!("{message}; it contains {character}")).with_hint(invisible::HINT)
+            }
+            None => diagnostic(message.to_owned()),
+        },
+        _ => diagnostic(message.to_owned())
+            .with_hint("separate objects with ---, or put them into the items of a List"),
     }
 }
 
 /// The items of an object whose kind ends in `List`, with the kind and version of items that say none.
 fn list_items(node: &Node) -> Option<(&[Node], &str, &str)> {
-    let kind = node.get("kind")?.as_str()?.strip_suffix("List")?;
-    let version = node.get("apiVersion")?.as_str()?;
+    /// More than any kind or `apiVersion` has; both are copied into every item.
+    const MAX_NAME_BYTES: usize = 320;
+    let name = |key| node.get(key)?.as_str().filter(|name| name.len() <= MAX_NAME_BYTES);
+    let (kind, version) = (name("kind")?.strip_suffix("List")?, name("apiVersion")?);
     match &node.get("items")?.content {
         Content::Sequence(items) => Some((items, kind, version)),
         Content::Mapping(_) | Content::Scalar(_) => None,
@@ -124,34 +240,17 @@ fn list_items(node: &Node) -> Option<(&[Node], &str, &str)> {
 
 /// An item as if it stood alone: API servers leave kind and version out of the items of typed lists.
 fn of_list(item: &Node, kind: &str, version: &str) -> Node {
-    let mut item = item.clone();
-    if let Content::Mapping(entries) = &mut item.content
-        && !kind.is_empty()
-        && !entries.iter().any(|entry| &*entry.key == "kind")
-    {
-        entries.retain(|entry| &*entry.key != "apiVersion");
-        for (key, text) in [("apiVersion", version), ("kind", kind)] {
-            let content = Content::Scalar(Scalar::text(text));
-            let value = Node { place: item.place, content };
-            entries.push(yaml::Entry { key: key.into(), place: item.place, value });
+    let place = item.place;
+    match &item.content {
+        Content::Mapping(entries) if !kind.is_empty() && item.get("kind").is_none() => {
+            let written = entries.iter().filter(|entry| &*entry.key != "apiVersion").cloned();
+            let implied = [("apiVersion", version), ("kind", kind)].map(|(key, text)| {
+                let value = Node { place, content: Content::Scalar(Scalar::text(text)) };
+                yaml::Entry { key: key.into(), place, value }
+            });
+            Node { place, content: Content::Mapping(written.chain(implied).collect()) }
         }
-    }
-    item
-}
-
-/// Where YAML took a plain scalar for a boolean or number and a string is wanted, the hint quotes what was
-/// written: `on`, not the `true` that it means.
-fn with_quotes(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
-    let of_type = [&admission::rules::WRONG_TYPE, &admission::rules::UNREADABLE].contains(&diagnostic.rule);
-    if !of_type || !diagnostic.message.contains("string") {
-        return diagnostic;
-    }
-    match object.at(&diagnostic.path).map(|node| &node.content) {
-        Some(Content::Scalar(scalar)) if scalar.as_str().is_none() && !scalar.text.is_empty() => {
-            let hint = format!("write it in quotes: \"{}\"", scalar.text);
-            diagnostic.with_hint(hint)
-        }
-        _ => diagnostic,
+        _ => item.clone(),
     }
 }
 

@@ -93,6 +93,11 @@ impl Corpus {
         }
     }
 
+    /// The objects that a file mentions, in order.
+    pub(crate) fn keys(&self, path: &Path) -> impl Iterator<Item = &ObjectKey> {
+        self.files.get(path).into_iter().flat_map(|file| &file.mentions).map(|mention| &mention.key)
+    }
+
     /// A file is gone.
     pub(crate) fn remove(&mut self, path: &Path) {
         self.diagnostics.remove(path);

@@ -5,13 +5,16 @@
 //!
 //! Read in this order: [`load()`] (once) and [`watch()`] (from now on), `contents` (from a file's bytes to
 //! objects), `yaml` (from text to nodes), `tree` (which files there are), `corpus` (what all of them say
-//! together), `watch::follower` (when to read again), [`rules`] (what can be wrong).
+//! together), `watch::follower` (when to read again), [`rules`] (what can be wrong), [`limits`] (what is too much).
 #![forbid(unsafe_code)]
 
 mod contents;
 mod corpus;
+mod encoding;
+mod invisible;
 mod io_words;
-mod limits;
+mod kustomize;
+pub mod limits;
 mod load;
 mod positions;
 mod reader;

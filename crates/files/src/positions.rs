@@ -145,12 +145,12 @@ impl Flat {
         match &node.content {
             Content::Scalar(_) => {}
             Content::Sequence(items) => {
-                for item in items {
+                for item in items.iter() {
                     self.push(item, item.place, "");
                 }
             }
             Content::Mapping(entries) => {
-                for entry in entries {
+                for entry in entries.iter() {
                     self.push(&entry.value, entry.place, &entry.key);
                 }
             }

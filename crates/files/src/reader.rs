@@ -1,14 +1,17 @@
 //! Reads what has changed in the tree into the corpus.
 
-use crate::contents;
+use crate::contents::{self, Contents};
 use crate::corpus::{Corpus, Identity};
 use crate::io_words::io_words;
-use crate::limits::MAX_FILE_BYTES;
-use crate::rules::UNREADABLE;
+use crate::kustomize::Patches;
+use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_TOOL_WARNINGS};
+use crate::rules::{HELM_CHART, KUSTOMIZATION, POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::Sources;
-use crate::tree::{Cause, Tree, Watch};
+use crate::tree::{Cause, Seen, Tree, Watch};
+use portcullis_api::diagnostic::Capped;
 use portcullis_api::{Diagnostic, FieldPath, Position};
 use portcullis_store::Change;
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt as _;
@@ -21,6 +24,7 @@ pub(crate) const STDIN: &str = "-";
 pub(crate) struct Reader {
     pub(crate) tree: Tree,
     corpus: Corpus,
+    patches: Patches,
 }
 
 /// What looking at a path again came to, apart from what was read.
@@ -33,7 +37,7 @@ pub(crate) struct Looked {
 
 impl Reader {
     pub(crate) fn empty() -> Self {
-        Self { tree: Tree::default(), corpus: Corpus::default() }
+        Self { tree: Tree::default(), corpus: Corpus::default(), patches: Patches::default() }
     }
 
     /// Reads everything for the first time, the standard input last.
@@ -41,9 +45,8 @@ impl Reader {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
         let mut reader = Self { tree: Tree::new(&paths), ..Self::empty() };
-        for root in reader.roots() {
-            reader.look(&root, Cause::Changed, &|_| false, &mut *watch);
-        }
+        let seen = reader.tree.look_at_roots(Cause::Changed, &|_| false, watch);
+        reader.follow(seen);
         if let Some(path) = standard_input.first() {
             reader.take(path, bounded(io::stdin().lock(), 0).map(|bytes| (bytes, None)));
         }
@@ -67,8 +70,12 @@ impl Reader {
         watch: Watch<'_>,
     ) -> Looked {
         let seen = self.tree.look(path, cause, busy, watch);
+        self.follow(seen)
+    }
+
+    fn follow(&mut self, seen: Seen) -> Looked {
         for path in &seen.gone {
-            self.corpus.remove(path);
+            self.remove(path);
         }
         for path in &seen.changed {
             self.take(path, read(path));
@@ -80,10 +87,17 @@ impl Reader {
     pub(crate) fn take(&mut self, path: &Path, bytes: io::Result<(Vec<u8>, Option<Identity>)>) {
         let file = Arc::new(self.tree.shown(path));
         match bytes {
-            Ok((bytes, identity)) => self.corpus.put(path, identity, contents::read(&file, &bytes)),
+            Ok((bytes, identity)) => {
+                let mut contents = contents::read(&file, &bytes);
+                if let Ok(contents) = &mut contents {
+                    self.patches.set(path, &contents.patches);
+                    contents.diagnostics.extend(self.possibly_truncated(path, contents));
+                }
+                self.corpus.put(path, identity, contents);
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.tree.vanished(path);
-                self.corpus.remove(path);
+                self.remove(path);
             }
             Err(error) => {
                 let position = Position { file, line: 1, column: 1 };
@@ -93,6 +107,24 @@ impl Reader {
         }
     }
 
+    fn remove(&mut self, path: &Path) {
+        self.corpus.remove(path);
+        self.patches.set(path, &[]);
+    }
+
+    /// The warning that objects stay although their file no longer has them: the note about the document that may be
+    /// what is left of them is not logged.
+    fn possibly_truncated(&self, path: &Path, contents: &Contents) -> Option<Diagnostic> {
+        let position = contents.non_object.clone()?;
+        let present: HashSet<_> = contents.mentions.iter().map(|mention| &mention.key).collect();
+        let mut missing = self.corpus.keys(path).filter(|key| !present.contains(key));
+        let (first, more) = (missing.next()?, missing.count());
+        let objects = if more == 0 { first.to_string() } else { format!("{first} and {more} more") };
+        let message =
+            format!("this is not a Kubernetes object, and the file has lost {objects}: still served");
+        Some(Diagnostic::new(&POSSIBLY_TRUNCATED, FieldPath::ROOT, message).at(position))
+    }
+
     /// What has changed since the last call.
     pub(crate) fn settle(&mut self) -> Vec<Change> {
         self.corpus.settle()
@@ -100,10 +132,32 @@ impl Reader {
 
     /// All that is wrong now: first with paths, then by file and place.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
+        let mut of_files = self.corpus.diagnostics();
+        let objects = |path: &Path| self.corpus.keys(path).cloned().collect();
+        self.patches.explain(&mut of_files, objects, |path| self.tree.shown(path));
         let mut diagnostics = self.tree.troubles();
-        diagnostics.extend(self.corpus.diagnostics());
+        diagnostics.extend(capped(of_files));
         diagnostics
     }
+}
+
+/// Applies the cap of each file also to what is found across files, such as duplicates, and the cap on warnings about
+/// tools. Takes and gives diagnostics in the order of their positions.
+fn capped(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    let (mut all, mut of_tools) = (Vec::new(), Capped::new(MAX_TOOL_WARNINGS));
+    let (mut file, mut of_file) = (None, Capped::new(MAX_DIAGNOSTICS_PER_RULE));
+    for diagnostic in diagnostics {
+        let its_file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
+        if its_file != file {
+            file = its_file;
+            all.extend(std::mem::replace(&mut of_file, Capped::new(MAX_DIAGNOSTICS_PER_RULE)).into_vec());
+        }
+        let is_of_tool = [&KUSTOMIZATION, &HELM_CHART].contains(&diagnostic.rule);
+        if is_of_tool { &mut of_tools } else { &mut of_file }.push(diagnostic);
+    }
+    all.extend(of_file.into_vec().into_iter().chain(of_tools.into_vec()));
+    all.sort_by(|one, other| one.position.cmp(&other.position));
+    all
 }
 
 fn read(path: &Path) -> io::Result<(Vec<u8>, Option<Identity>)> {

@@ -1,24 +1,22 @@
 //! The files below the paths that were named, as the file system has them.
 //!
 //! Knows directories and what they hold, the links on the way, and which files may have changed since they
-//! were last read; reads no file itself.
+//! were last read; reads no file itself. A folder that several paths lead to is visited by one of them.
 
 mod links;
+mod look;
 
 pub(crate) use links::Hop;
 
-use crate::io_words::io_words;
-use crate::limits::{FRESH, MAX_FOLDERS};
-use crate::rules::{MISSING, NO_FILES, UNREADABLE};
+use crate::rules::NO_FILES;
+use look::Look;
 use portcullis_api::{Diagnostic, FieldPath, Position, Rule};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::fs::{self, Metadata};
-use std::io::{self, ErrorKind};
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 /// A path that was named, as it was written and as an absolute path.
 #[derive(Clone, Debug)]
@@ -76,7 +74,12 @@ pub(crate) struct Tree {
     /// For each root and each link below one, what its meaning depends on.
     pub(crate) links: BTreeMap<PathBuf, Vec<Hop>>,
     files: BTreeMap<PathBuf, Known>,
+    /// Paths that cannot be looked at.
     troubles: BTreeMap<PathBuf, Diagnostic>,
+    /// Entries that are not read, though they might be expected to be.
+    skipped: BTreeMap<PathBuf, Diagnostic>,
+    /// Paths to a folder that is visited by another path.
+    repeated: BTreeMap<PathBuf, ()>,
 }
 
 /// A way of being told of what will happen in a folder; called before anybody looks into it.
@@ -109,10 +112,11 @@ impl Tree {
     /// What is wrong with paths, as opposed to the contents of files.
     pub(crate) fn troubles(&self) -> Vec<Diagnostic> {
         let folders = self.roots.iter().filter(|root| self.folders.contains_key(&root.path));
+        let folders = folders.filter(|root| below(&self.repeated, &root.path).next().is_none());
         let empty = folders.filter(|root| below(&self.files, &root.path).next().is_none());
         let empty =
             empty.map(|root| self.trouble(&root.path, &NO_FILES, "no .yaml, .yml or .json file here"));
-        self.troubles.values().cloned().chain(empty).collect()
+        self.troubles.values().chain(self.skipped.values()).cloned().chain(empty).collect()
     }
 
     fn trouble(&self, path: &Path, rule: &'static Rule, message: impl Into<String>) -> Diagnostic {
@@ -134,35 +138,70 @@ impl Tree {
         busy: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> Seen {
-        let forgotten = self.forget(path);
-        let before: Vec<PathBuf> = below(&self.files, path).cloned().collect();
-        let is_file = before.first().is_some_and(|first| first == path);
-        // What was read from a path that cannot be looked at stays, and so does what was read from below it.
-        let is_kept = path.ancestors().skip(1).any(|above| self.troubles.contains_key(above));
-        // An event may be about a path that leads nowhere by now, or in a circle.
-        let is_reached =
-            self.is_root(path) || path.parent().is_some_and(|parent| self.folders.contains_key(parent));
-        let mut above: Vec<PathBuf> =
-            path.ancestors().skip(1).filter_map(|above| self.folders.get(above).cloned()).collect();
-        let mut look = Look {
-            tree: self,
-            busy,
-            watch,
-            // A file that is named by an event has changed, whatever its fingerprint says.
-            cause: if is_file { Cause::Lost } else { cause },
-            seen: Seen::default(),
-            present: BTreeSet::new(),
-            kept: Vec::new(),
-        };
-        if is_reached {
-            look.visit(path, &mut above);
+        let had_folder = self.folders.contains_key(path) || self.repeated.contains_key(path);
+        // Which path visits a folder depends on all others, so a change among them is a change of the whole tree.
+        let may_move = !self.repeated.is_empty() && (had_folder || path.is_dir());
+        if may_move
+            || (had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path)))
+        {
+            return self.look_at_roots(cause, busy, watch);
         }
+        let repeated = self.repeated.len();
+        let mut seen = self.look_below(&[path.to_owned()], cause, busy, watch);
+        if self.repeated.len() > repeated {
+            let again = self.look_at_roots(cause, busy, watch);
+            seen.changed.extend(again.changed);
+            seen.changed.retain(|file| self.files.contains_key(file));
+            seen.gone.extend(again.gone);
+            seen.fresh.extend(again.fresh);
+        }
+        seen
+    }
+
+    /// Looks at everything again.
+    pub(crate) fn look_at_roots(
+        &mut self,
+        cause: Cause,
+        busy: &dyn Fn(&Path) -> bool,
+        watch: Watch<'_>,
+    ) -> Seen {
+        let roots: Vec<PathBuf> = self.roots.iter().map(|root| root.path.clone()).collect();
+        self.look_below(&roots, cause, busy, watch)
+    }
+
+    fn look_below(
+        &mut self,
+        paths: &[PathBuf],
+        cause: Cause,
+        busy: &dyn Fn(&Path) -> bool,
+        watch: Watch<'_>,
+    ) -> Seen {
+        let forgotten = paths.iter().fold(false, |any, path| self.forget(path) | any);
+        // What was read from a path that cannot be looked at stays, and so does what was read from below it.
+        let is_kept =
+            |path: &&PathBuf| path.ancestors().skip(1).any(|above| self.troubles.contains_key(above));
+        let before: Vec<PathBuf> = paths
+            .iter()
+            .filter(|path| !is_kept(path))
+            .flat_map(|path| below(&self.files, path))
+            .cloned()
+            .collect();
+        // A file that is named by an event has changed, whatever its fingerprint says.
+        let is_file = matches!(paths, [path] if self.files.contains_key(path));
+        // An event may be about a path that leads nowhere by now, or in a circle.
+        let is_reached = |path: &&PathBuf| {
+            self.is_root(path) || path.parent().is_some_and(|parent| self.folders.contains_key(parent))
+        };
+        let reached: Vec<&PathBuf> = paths.iter().filter(is_reached).collect();
+        let mut look = Look::new(self, if is_file { Cause::Lost } else { cause }, busy, watch);
+        look.visit_all(&reached);
         let Look { mut seen, present, kept, .. } = look;
-        seen.structure =
-            forgotten || below(&self.folders, path).chain(below(&self.links, path)).next().is_some();
+        let has_structure =
+            |path: &PathBuf| below(&self.folders, path).chain(below(&self.links, path)).next().is_some();
+        seen.structure = forgotten || paths.iter().any(has_structure);
         for old in before {
-            if !is_kept && !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept)) {
-                self.files.remove(&old);
+            let is_gone = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
+            if is_gone && self.files.remove(&old).is_some() {
                 seen.gone.push(old);
             }
         }
@@ -179,6 +218,8 @@ impl Tree {
             !doomed.is_empty()
         }
         drop_below(&mut self.troubles, path);
+        drop_below(&mut self.skipped, path);
+        drop_below(&mut self.repeated, path);
         drop_below(&mut self.folders, path) | drop_below(&mut self.links, path)
     }
 
@@ -200,113 +241,18 @@ pub(crate) fn is_hidden(name: &OsStr) -> bool {
 /// Whether a file in a folder holds resources, by its name. Backups (`a.yaml~`, `a.yaml.bak`) and swap files do
 /// not.
 pub(crate) fn holds_resources(name: &OsStr) -> bool {
-    let extension = Path::new(name).extension().and_then(OsStr::to_str);
-    !is_hidden(name) && matches!(extension, Some("yaml" | "yml" | "json"))
+    !is_hidden(name) && has_extension(name, &["yaml", "yml", "json"])
 }
 
-/// One look at a path and what is below it.
-struct Look<'a> {
-    tree: &'a mut Tree,
-    busy: &'a dyn Fn(&Path) -> bool,
-    watch: Watch<'a>,
-    cause: Cause,
-    seen: Seen,
-    present: BTreeSet<PathBuf>,
-    /// Paths that cannot be looked at: what was known below them stays.
-    kept: Vec<PathBuf>,
+/// Whether a file is named as the template of one that holds resources: `a.yaml.j2`.
+fn is_template(name: &OsStr) -> bool {
+    has_extension(name, &["envsubst", "gotmpl", "j2", "jinja", "template", "tmpl", "tpl"])
+        && Path::new(name).file_stem().is_some_and(holds_resources)
 }
 
-impl Look<'_> {
-    fn visit(&mut self, path: &Path, above: &mut Vec<PathBuf>) {
-        let is_root = self.tree.is_root(path);
-        let is_link = fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_symlink());
-        if is_root || is_link {
-            let hops = links::follow(path, self.watch);
-            self.tree.links.insert(path.to_owned(), hops);
-        }
-        match fs::metadata(path) {
-            Ok(metadata) if metadata.is_dir() => self.folder(path, above),
-            Ok(metadata) => {
-                if is_root || (metadata.is_file() && path.file_name().is_some_and(holds_resources)) {
-                    self.file(path, &metadata);
-                }
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                if is_root {
-                    self.trouble(path, &MISSING, "no such file or folder".to_owned());
-                } else if is_link && path.file_name().is_some_and(holds_resources) {
-                    self.broken_link(path, "a link that leads nowhere");
-                }
-            }
-            Err(error) if is_link && error.kind() != ErrorKind::PermissionDenied => {
-                self.broken_link(path, &io_words(&error)); // it leads in a circle
-            }
-            Err(error) => self.trouble(path, &UNREADABLE, io_words(&error)),
-        }
-    }
-
-    fn broken_link(&mut self, path: &Path, message: &str) {
-        self.trouble(path, &UNREADABLE, message.to_owned());
-        if let Some(trouble) = self.tree.troubles.get_mut(path) {
-            trouble.hint = Some("correct the link, or remove it".to_owned());
-        }
-    }
-
-    fn folder(&mut self, path: &Path, above: &mut Vec<PathBuf>) {
-        let real = match fs::canonicalize(path) {
-            Ok(real) => real,
-            Err(error) => return self.trouble(path, &UNREADABLE, io_words(&error)),
-        };
-        if above.contains(&real) || above.len() >= MAX_FOLDERS {
-            return; // a link to a folder that it lies in
-        }
-        (self.watch)(&real);
-        let entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == ErrorKind::NotFound => return,
-            Err(error) => return self.trouble(path, &UNREADABLE, io_words(&error)),
-        };
-        self.tree.folders.insert(path.to_owned(), real.clone());
-        above.push(real);
-        for entry in entries {
-            let name = entry.file_name();
-            let may_lead_on = entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_symlink());
-            if !is_hidden(&name) && (may_lead_on || holds_resources(&name)) {
-                self.visit(&entry.path(), above);
-            }
-        }
-        above.pop();
-    }
-
-    fn file(&mut self, path: &Path, metadata: &Metadata) {
-        self.present.insert(path.to_owned());
-        if (self.busy)(path) {
-            return;
-        }
-        let known = self.tree.files.get(path).copied();
-        let fingerprint = Fingerprint::of(metadata);
-        if known.is_some() && !metadata.is_file() {
-            return; // a pipe gives what it has once
-        }
-        let is_fresh = changed_within(metadata, FRESH);
-        if self.cause == Cause::Made && known.is_none() && is_fresh {
-            self.seen.fresh.push(path.to_owned());
-            return;
-        }
-        let same = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
-        if same && self.cause != Cause::Lost {
-            return;
-        }
-        self.tree.files.insert(path.to_owned(), Known { fingerprint, racy: is_fresh });
-        self.seen.changed.push(path.to_owned());
-    }
-
-    /// A path that cannot be looked at: what was read from it stays.
-    fn trouble(&mut self, path: &Path, rule: &'static Rule, message: String) {
-        let diagnostic = self.tree.trouble(path, rule, message);
-        self.tree.troubles.insert(path.to_owned(), diagnostic);
-        self.kept.push(path.to_owned());
-    }
+/// In either case, as Windows and macOS have it.
+fn has_extension(name: &OsStr, extensions: &[&str]) -> bool {
+    Path::new(name).extension().is_some_and(|its| extensions.iter().any(|one| its.eq_ignore_ascii_case(one)))
 }
 
 impl Fingerprint {
@@ -319,11 +265,4 @@ impl Fingerprint {
             changed: (metadata.ctime(), metadata.ctime_nsec()),
         }
     }
-}
-
-/// Whether a file was written to within this time. Clocks that disagree (network file systems) only make us
-/// read once more.
-fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
-    let modified = metadata.modified().ok();
-    modified.is_some_and(|modified| SystemTime::now().duration_since(modified).map_or(true, |age| age < time))
 }

@@ -4,6 +4,7 @@
 //! YAML 1.1 meaning ([`scalar`]), anchors and merge keys are expanded within bounds ([`compose`]). JSON is
 //! read by the same path, of which it is a subset but for values that follow each other ([`json_values`]).
 
+mod budget;
 mod compose;
 mod json;
 mod json_values;
@@ -16,9 +17,14 @@ mod tests;
 
 pub(crate) use scalar::Scalar;
 
-use portcullis_api::FieldPath;
+use crate::limits::MAX_OBJECT_NODES;
+use crate::rules::{NOT_YAML, TOO_LARGE};
+use budget::Budget;
+use portcullis_api::diagnostic::grouped;
 use portcullis_api::field_path::Step;
+use portcullis_api::{FieldPath, Rule};
 use std::fmt;
+use std::rc::Rc;
 
 /// A place in a file: both numbers count from 1, columns in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,9 +44,32 @@ impl fmt::Display for Place {
 /// Why a document, or the rest of the file after it, cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
+    pub(crate) rule: &'static Rule,
     pub(crate) place: Place,
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
+}
+
+impl Fault {
+    /// A fault of the YAML itself.
+    fn new(place: Place, message: impl Into<String>) -> Self {
+        Self::of(&NOT_YAML, place, message)
+    }
+
+    pub(crate) fn of(rule: &'static Rule, place: Place, message: impl Into<String>) -> Self {
+        Self { rule, place, message: message.into(), hint: None }
+    }
+
+    fn with_hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
+    /// An object has more nodes than it may.
+    pub(crate) fn object_too_large(place: Place) -> Self {
+        let message = format!("an object with more than {} nodes", grouped(MAX_OBJECT_NODES));
+        Self::of(&TOO_LARGE, place, message)
+            .with_hint("split the object, or move the file if it is not a manifest")
+    }
 }
 
 /// A document: its value, or all that is wrong with it. Empty documents do not appear.
@@ -53,27 +82,28 @@ pub(crate) struct Node {
     pub(crate) content: Content,
 }
 
-/// What a node holds. Tags are already applied, aliases and merge keys expanded.
+/// What a node holds. Tags are already applied, aliases and merge keys expanded; an alias shares its anchor's content.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Content {
     Scalar(Scalar),
-    Sequence(Vec<Node>),
-    Mapping(Vec<Entry>),
+    Sequence(Rc<[Node]>),
+    Mapping(Rc<[Entry]>),
 }
 
 /// A key and its value; no key appears twice in a mapping.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
-    pub(crate) key: Box<str>,
+    pub(crate) key: Rc<str>,
     pub(crate) place: Place,
     pub(crate) value: Node,
 }
 
 /// Hands over the documents of a text, in order. One at a time: as nodes they are twenty times their text.
 pub(crate) fn parse(text: &str, mut take: impl FnMut(Document)) {
-    match json_values::split(text) {
-        Some(values) => values.into_iter().for_each(|value| value.parse(&mut take)),
-        None => compose::parse(text, &mut take),
+    let mut budget = Budget::of_text(text.len());
+    let parts = json_values::split(text).unwrap_or_else(|| vec![(text, Place::START)]);
+    for (part, start) in parts {
+        compose::parse(part, start, &mut budget, &mut take);
     }
 }
 
@@ -95,6 +125,15 @@ impl Node {
             Content::Scalar(_) => 0,
             Content::Sequence(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
             Content::Mapping(entries) => 1 + entries.iter().map(|e| e.value.depth()).max().unwrap_or(0),
+        }
+    }
+
+    /// This node and all below it, keys included.
+    pub(crate) fn count(&self) -> usize {
+        1 + match &self.content {
+            Content::Scalar(_) => 0,
+            Content::Sequence(items) => items.iter().map(Self::count).sum(),
+            Content::Mapping(entries) => entries.iter().map(|entry| 1 + entry.value.count()).sum(),
         }
     }
 

@@ -97,6 +97,33 @@ fn a_file_that_breaks_later_keeps_its_last_good_version() {
 }
 
 #[test]
+fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
+    let folder = tempfile::tempdir().unwrap();
+    let (port, file) = (ports::free(), folder.path().join("all.yaml"));
+    fs::write(&file, manifests::served(port)).unwrap();
+    let running = Portcullis::run(folder.path(), ["--echo"]);
+    let many = |name: &str, node: &str, more| format!("[&{name} {node}{}]", format!(",*{name}").repeat(more));
+    let matches = many("m", &format!("{{headers: {}}}", many("h", "{bad: 1}", 15)), 63);
+    let rules = many("r", &format!("{{matches: {matches}}}"), 15);
+    let exploding =
+        manifests::ROUTE.replace("\n  - backendRefs: [{name: a, port: 80}]", &format!(" {rules}"));
+    let flat = format!("[{}]", "a,".repeat(600_000));
+    for (index, text) in [exploding.repeat(100), flat].iter().enumerate() {
+        replace(&file, text);
+        // Files are read in order, so this one is served only when the other has been read.
+        let other = ports::free();
+        let gateway = manifests::http(other).replace("name: web", &format!("name: other{index}"));
+        let gateway = gateway.replace("name: r}", &format!("name: r{index}}}"));
+        replace(&folder.path().join(format!("later{index}.yaml")), &gateway);
+        eventually("a good file beside it is served", || status(other) == Some(200));
+        assert_eq!(status(port), Some(200));
+    }
+    let memory = fs::read_to_string(format!("/proc/{}/status", running.pid())).unwrap();
+    let peak = memory.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    assert!(peak.trim_end_matches("kB").trim().parse::<u64>().unwrap() < 500_000, "{peak}");
+}
+
+#[test]
 fn a_port_in_use_is_tried_again_and_the_rest_serves() {
     let folder = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

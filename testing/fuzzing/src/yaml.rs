@@ -3,7 +3,14 @@
 use std::path::Path;
 
 pub(crate) fn run(bytes: &[u8]) {
-    let loaded = portcullis_files::read(Path::new("fuzz.yaml"), bytes);
+    // Kustomizations, charts and their templates are known by their names too.
+    for name in ["fuzz.yaml", "kustomization.yaml", "templates/Chart.yaml"] {
+        read(Path::new(name), bytes);
+    }
+}
+
+fn read(name: &Path, bytes: &[u8]) {
+    let loaded = portcullis_files::read(name, bytes);
     let lines = bytes.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count() + 1;
     for diagnostic in &loaded.diagnostics {
         let position = diagnostic.position.as_ref().expect("every finding in a file has a place");

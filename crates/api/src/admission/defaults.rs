@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::MAX_DIAGNOSTICS_PER_RULE;
 use crate::schema::{Schema, Shape};
 
 /// Writes the defaults of absent fields, also into what a default has just written.
@@ -23,7 +24,9 @@ pub(super) fn set(schema: &Schema, value: &mut Value) {
             entries.values_mut().for_each(|value| set(schema, value));
         }
         (Shape::List(list), Value::Array(items)) => {
-            items.iter_mut().for_each(|item| set(&list.items, item));
+            // A list that is too long is rejected anyway, and a default can be hundreds of times the size of `{}`.
+            let reported = list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
+            items.iter_mut().take(reported).for_each(|item| set(&list.items, item));
         }
         _ => {}
     }

@@ -394,3 +394,16 @@ fn a_status_is_kept_only_of_stored_objects() {
     assert_eq!(status.attached_listener_sets, Some(2));
     assert_eq!(status.conditions[0].reason, "Pending");
 }
+
+#[test]
+fn findings_past_the_cap_are_counted_and_still_reject_the_object() {
+    let mut spec = json!({"hostnames": ["not a hostname"]});
+    for index in 0..MAX_DIAGNOSTICS_PER_RULE + 4_000 {
+        spec[format!("x{index}")] = json!(1);
+    }
+    let admitted = admit(route(spec));
+    assert_eq!((admitted.object, admitted.diagnostics.len()), (None, MAX_DIAGNOSTICS_PER_RULE + 2));
+    let [.., count, error] = &admitted.diagnostics[..] else { panic!("there are many") };
+    assert_eq!(count.to_string(), "warning[PC0204] HTTPRoute/default/r: and 4,000 more: an unknown field");
+    assert_eq!(error.rule.code, "PC0208");
+}

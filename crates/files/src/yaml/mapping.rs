@@ -5,6 +5,7 @@ use super::scalar::Resolved;
 use super::{Content, Entry, Fault, Node, Place, Scalar};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
+use std::rc::Rc;
 
 /// The merge key of YAML 1.1.
 pub(super) const MERGE: &str = "<<";
@@ -34,12 +35,25 @@ pub(super) fn entries(pairs: Vec<Pair>, faults: &mut Vec<Fault>) -> Vec<Entry> {
                 Ok(name) => mapping.written(Entry { key: name, place: key.node.place, value }, faults),
                 Err((message, hint)) => {
                     let hint = hint.map(str::to_owned);
-                    faults.push(Fault { place: key.node.place, message, hint });
+                    faults.push(Fault { hint, ..Fault::new(key.node.place, message) });
                 }
             }
         }
     }
     mapping.entries
+}
+
+/// The entries that the merge keys among these pairs copy.
+pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
+    let of_mapping = |node: &Node| match &node.content {
+        Content::Mapping(entries) => entries.len(),
+        Content::Sequence(_) | Content::Scalar(_) => 0,
+    };
+    let of_pair = |pair: &Pair| match &pair.value.content {
+        Content::Sequence(items) => items.iter().map(of_mapping).sum(),
+        Content::Mapping(_) | Content::Scalar(_) => of_mapping(&pair.value),
+    };
+    pairs.iter().filter(|pair| pair.key.merge).map(of_pair).sum()
 }
 
 /// What files that were written one behind the other lack.
@@ -49,7 +63,7 @@ const NEXT_DOCUMENT: &str = "remove one of them, or write --- before it if anoth
 struct Mapping {
     entries: Vec<Entry>,
     /// Where each key is in `entries`, and where it was written in this mapping itself.
-    index: HashMap<Box<str>, (usize, Option<Place>)>,
+    index: HashMap<Rc<str>, (usize, Option<Place>)>,
 }
 
 impl Mapping {
@@ -60,7 +74,7 @@ impl Mapping {
                 if let (_, Some(first)) = slot.get() {
                     let message = format!("the key {:?} is already set at {first}", entry.key);
                     let hint = (&*entry.key == "apiVersion").then(|| NEXT_DOCUMENT.to_owned());
-                    faults.push(Fault { place, message, hint });
+                    faults.push(Fault { hint, ..Fault::new(place, message) });
                     return;
                 }
                 slot.get_mut().1 = Some(place);
@@ -75,10 +89,10 @@ impl Mapping {
 
     fn merge(&mut self, value: Node, faults: &mut Vec<Fault>) {
         match value.content {
-            Content::Mapping(entries) => self.merged(entries),
+            Content::Mapping(entries) => self.merged(&entries),
             Content::Sequence(items) => {
-                for item in items.into_iter().rev() {
-                    match item.content {
+                for item in items.iter().rev() {
+                    match &item.content {
                         Content::Mapping(entries) => self.merged(entries), // the earlier wins
                         _ => faults.push(Fault::new(item.place, NO_MAPPING)),
                     }
@@ -88,8 +102,8 @@ impl Mapping {
         }
     }
 
-    fn merged(&mut self, entries: Vec<Entry>) {
-        for entry in entries {
+    fn merged(&mut self, entries: &[Entry]) {
+        for entry in entries.iter().cloned() {
             match self.index.entry(entry.key.clone()) {
                 Slot::Occupied(slot) => replace(&mut self.entries, slot.get().0, entry),
                 Slot::Vacant(slot) => {
@@ -110,7 +124,7 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
 }
 
 /// A key as JSON has it: text, though YAML may mean a boolean (`on:` is `true`) or a number.
-fn text(node: &Node) -> Result<Box<str>, (String, Option<&'static str>)> {
+fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
         return Err(("a key must be a scalar".into(), Some(TEMPLATE)));
     };

@@ -6,11 +6,12 @@
 use super::number::{self, Number};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use std::borrow::Cow;
+use std::rc::Rc;
 
 /// A scalar: its meaning, and the text it was written as.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Scalar {
-    pub(crate) text: Box<str>,
+    pub(crate) text: Rc<str>,
     pub(crate) value: Resolved,
 }
 

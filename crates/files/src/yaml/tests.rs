@@ -212,10 +212,10 @@ fn what_explodes_is_refused() {
         let previous = format!("*a{},", level - 1).repeat(10);
         laughs.push_str(&format!("a{level}: &a{level} [{previous}]\n"));
     }
-    assert!(read(&laughs)[0].ends_with("aliases make this document too large"), "{:?}", read(&laughs));
+    assert_eq!(read(&laughs), ["7:10: aliases and merge keys add more than 400,146 nodes to this file"]);
 
     let long = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(1_000));
-    assert!(read(&long)[0].ends_with("aliases make this document too large"));
+    assert_eq!(read(&long), ["2:257: aliases and merge keys add more than 8,491,620 bytes to this file"]);
 
     let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
     assert_eq!(read(&nested(MAX_DEPTH)), [nested(MAX_DEPTH)]);

@@ -33,7 +33,7 @@ fn edit() -> impl Strategy<Value = Edit> {
         4 => (file(), text()).prop_map(|(file, text)| Edit::Replace(file, text)),
         4 => (place(), place()).prop_map(|(from, to)| Edit::Rename(from, to)),
         2 => place().prop_map(Edit::Remove),
-        2 => (place(), file()).prop_map(|(target, link)| Edit::Link(target, link)),
+        4 => (place(), file()).prop_map(|(target, link)| Edit::Link(target, link)),
     ]
 }
 

@@ -70,6 +70,15 @@ pub(crate) fn said(folder: &Folder, diagnostics: &[Diagnostic]) -> Vec<String> {
     said.collect()
 }
 
+/// The diagnostics of one file of this name, as `line:column code message`.
+pub(crate) fn said_of(name: &str, bytes: &[u8]) -> Vec<String> {
+    let said = portcullis_files::read(Path::new(name), bytes).diagnostics.into_iter().map(|diagnostic| {
+        let position = diagnostic.position.expect("it has a place");
+        format!("{}:{} {} {}", position.line, position.column, diagnostic.rule.code, diagnostic.message)
+    });
+    said.collect()
+}
+
 /// The values of all ConfigMaps, as `name=value`.
 pub(crate) fn maps(store: &Store) -> Vec<String> {
     let maps = store.list(Kind::ConfigMap).map(|object| match object {

@@ -46,10 +46,17 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
         "~",
         "{\"kind\": 1}",
         "0x",
+        "${A}",
+        "{{ a }}",
+        "\u{a0}",
+        "sops: ENC[AES256_GCM,\n",
+        "kind: Kustomization\n",
+        "patches: [a]\n",
         "\\ud83d",
     ];
     let piece = prop_oneof![
         8 => prop::sample::select(pieces).prop_map(|piece| piece.as_bytes().to_vec()),
+        1 => prop::sample::select(vec![vec![0xff, 0xfe], vec![0xfe, 0xff]]),
         1 => prop::collection::vec(any::<u8>(), 1..4),
     ];
     prop::collection::vec(piece, 0..24).prop_map(|pieces| pieces.concat())

@@ -235,8 +235,8 @@ spec:
 fn everything_that_is_wrong_is_said_at_once() {
     let folder = Folder::with(&[
         ("a.yaml", "a: [1\n"),
-        ("b.yaml", "kind: ConfigMap\nkind: Secret\n---\njust text\n"),
-        ("c.yaml", "apiVersion: v1\n---\n- a\n"),
+        ("b.yaml", "kind: ConfigMap\nkind: Secret\n---\napiVers\n"),
+        ("c.yaml", "apiVersion: v1\n---\n- {apiVersion: v1, kind: A}\n"),
         ("d.yaml", &map("same", "1")),
         ("e.yaml", &format!("# first line\n{}", map("same", "2"))),
     ]);

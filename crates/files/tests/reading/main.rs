@@ -1,6 +1,10 @@
 //! Reading real files, once and again.
 
 #[cfg(test)]
+mod budgets;
+#[cfg(test)]
+mod encodings;
+#[cfg(test)]
 mod equal;
 #[cfg(test)]
 mod folder;
@@ -8,5 +12,7 @@ mod folder;
 mod hostile;
 #[cfg(test)]
 mod load;
+#[cfg(test)]
+mod other_tools;
 #[cfg(test)]
 mod watch;

@@ -1,5 +1,7 @@
 //! The reference of limits.
 
+mod input;
+
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ pub(super) fn page() -> String {
         let range = limit.range.map_or_else(String::new, |(least, most)| format!(" From {least} to {most}."));
         let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
     }
+    page.push_str(&input::section());
     page.push_str(&output());
     page
 }

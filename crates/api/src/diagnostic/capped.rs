@@ -1,0 +1,120 @@
+//! A list of diagnostics that does not grow with the number of findings.
+
+use super::{Diagnostic, Rule};
+use crate::field_path::FieldPath;
+
+/// Keeps the first diagnostics of each rule, and in place of the others one that counts them ("and 4,000 more").
+///
+/// The count is per rule, so that many findings of one rule hide neither another rule nor that there is an error.
+#[derive(Debug)]
+pub struct Capped {
+    max_per_rule: usize,
+    kept: Vec<Diagnostic>,
+    rules: Vec<Count>,
+}
+
+#[derive(Debug)]
+struct Count {
+    rule: &'static Rule,
+    shown: usize,
+    /// Where in `kept` the diagnostic is that counts the others.
+    summary: Option<usize>,
+}
+
+impl Capped {
+    /// An empty list that keeps this many diagnostics of each rule.
+    pub const fn new(max_per_rule: usize) -> Self {
+        Self { max_per_rule, kept: Vec::new(), rules: Vec::new() }
+    }
+
+    /// Keeps or counts a diagnostic. One that is itself a count adds what it stands for.
+    pub fn push(&mut self, diagnostic: Diagnostic) {
+        let rule = diagnostic.rule;
+        let index = self.rules.iter().position(|count| count.rule.code == rule.code).unwrap_or_else(|| {
+            self.rules.push(Count { rule, shown: 0, summary: None });
+            self.rules.len() - 1
+        });
+        let Some(count) = self.rules.get_mut(index) else { return };
+        if count.shown < self.max_per_rule {
+            count.shown += 1;
+            return self.kept.push(diagnostic);
+        }
+        let omitted = diagnostic.omitted.max(1);
+        if let Some(summary) = count.summary.and_then(|index| self.kept.get_mut(index)) {
+            summary.omitted = summary.omitted.saturating_add(omitted);
+        } else {
+            count.summary = Some(self.kept.len());
+            let summary = Diagnostic::new(rule, FieldPath::ROOT, "");
+            self.kept.push(Diagnostic { omitted, position: diagnostic.position, ..summary });
+        }
+    }
+
+    /// Whether any diagnostic, kept or counted, is an error.
+    pub fn has_error(&self) -> bool {
+        self.rules.iter().any(|count| count.rule.severity == super::Severity::Error)
+    }
+
+    /// The diagnostics in the order in which they came; a count has the position of the first that it stands for.
+    pub fn into_vec(mut self) -> Vec<Diagnostic> {
+        for index in self.rules.iter().filter_map(|count| count.summary) {
+            if let Some(summary) = self.kept.get_mut(index) {
+                summary.message = format!("and {} more: {}", grouped(summary.omitted), summary.rule.summary);
+            }
+        }
+        self.kept
+    }
+}
+
+impl Extend<Diagnostic> for Capped {
+    fn extend<I: IntoIterator<Item = Diagnostic>>(&mut self, diagnostics: I) {
+        diagnostics.into_iter().for_each(|diagnostic| self.push(diagnostic));
+    }
+}
+
+/// A number with commas between its thousands: `4,000`.
+pub fn grouped(number: usize) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admission::rules::{REQUIRED, UNKNOWN_FIELD};
+
+    fn capped(max: usize, diagnostics: impl IntoIterator<Item = Diagnostic>) -> Vec<Diagnostic> {
+        let mut capped = Capped::new(max);
+        capped.extend(diagnostics);
+        capped.into_vec()
+    }
+
+    fn many(rule: &'static Rule, count: usize) -> impl Iterator<Item = Diagnostic> {
+        (0..count).map(move |index| Diagnostic::new(rule, FieldPath::ROOT, index.to_string()))
+    }
+
+    fn messages(diagnostics: &[Diagnostic]) -> Vec<&str> {
+        diagnostics.iter().map(|diagnostic| diagnostic.message.as_str()).collect()
+    }
+
+    #[test]
+    fn each_rule_has_its_own_cap() {
+        let kept = capped(2, many(&UNKNOWN_FIELD, 4_002).chain(many(&REQUIRED, 1)));
+        assert_eq!(messages(&kept), ["0", "1", "and 4,000 more: an unknown field", "0"]);
+    }
+
+    #[test]
+    fn counts_of_counts_add_up() {
+        let objects = (0..3).flat_map(|_| capped(1, many(&REQUIRED, 10)));
+        let kept = capped(2, objects);
+        let more = |count| format!("and {count} more: a required field is missing");
+        assert_eq!(messages(&kept), ["0", &more(9), &more(20)]);
+        assert_eq!(capped(2, kept.clone()), kept);
+    }
+
+    #[test]
+    fn thousands_are_grouped() {
+        assert_eq!([0, 999, 1_000, 12_034_005].map(grouped), ["0", "999", "1,000", "12,034,005"]);
+    }
+}

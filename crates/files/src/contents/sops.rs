@@ -1,0 +1,35 @@
+//! Objects that SOPS has encrypted.
+
+use crate::rules::{ENCRYPTED_OBJECT, ENCRYPTED_SECRET};
+use crate::yaml::{Content, Node};
+use portcullis_api::{Diagnostic, FieldPath, Kind};
+use std::path::Path;
+
+/// How every value begins that SOPS has encrypted.
+const CIPHERTEXT: &str = "ENC[AES256_GCM,";
+
+/// The diagnostic for an encrypted object, unless it is of a kind that is not read anyway.
+///
+/// For a Secret or ConfigMap it is a warning: whatever refers to one that is missing fails with its own error.
+pub(super) fn encrypted(file: &Path, object: &Node, kind: Option<Kind>) -> Option<Diagnostic> {
+    object.get("sops").filter(|_| has_ciphertext(object))?;
+    let rule = match kind {
+        Some(Kind::Secret | Kind::ConfigMap) => &ENCRYPTED_SECRET,
+        Some(_) => &ENCRYPTED_OBJECT,
+        // Encrypted as a whole, it may be anything.
+        None if ["apiVersion", "kind"].iter().filter_map(|key| object.get(key)).any(has_ciphertext) => {
+            &ENCRYPTED_OBJECT
+        }
+        None => return None,
+    };
+    let hint = format!("decrypt it first: sops --decrypt {} | portcullis check -", file.display());
+    Some(Diagnostic::new(rule, FieldPath::ROOT, "encrypted with SOPS, and not used").with_hint(hint))
+}
+
+fn has_ciphertext(node: &Node) -> bool {
+    match &node.content {
+        Content::Scalar(scalar) => scalar.text.starts_with(CIPHERTEXT),
+        Content::Sequence(items) => items.iter().any(has_ciphertext),
+        Content::Mapping(entries) => entries.iter().any(|entry| has_ciphertext(&entry.value)),
+    }
+}

@@ -1,0 +1,64 @@
+//! From the bytes of a file to its text. As for kubectl, that is UTF-8, or UTF-16 with a byte order mark (BOM).
+
+use crate::invisible;
+use crate::rules::{NOT_UTF8, NOT_YAML};
+use crate::yaml::{Fault, Place};
+use std::borrow::Cow;
+
+const BOM: char = '\u{feff}';
+
+/// The text, without the BOMs that begin it or, where files were concatenated, one of its lines.
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Fault> {
+    let text = match bytes {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(undecodable("", "the file is UTF-32")),
+        [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
+        [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
+        [1..=0x7f, 0, 1..=0x7f, 0, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => {
+            return Err(undecodable("", "the file seems to be UTF-16 without a byte order mark"));
+        }
+        _ => Cow::Borrowed(utf8(bytes)?),
+    };
+    let text = if text.contains(BOM) {
+        Cow::Owned(text.split_inclusive('\n').map(|line| line.trim_start_matches(BOM)).collect())
+    } else {
+        text
+    };
+    match text.char_indices().find(|(_, c)| is_forbidden(*c)) {
+        Some((index, c)) => {
+            let message = format!("{}, which YAML does not allow", invisible::describe(c));
+            Err(Fault::of(&NOT_YAML, Place::START.after(text.get(..index).unwrap_or_default()), message))
+        }
+        None => Ok(text),
+    }
+}
+
+fn utf8(bytes: &[u8]) -> Result<&str, Fault> {
+    std::str::from_utf8(bytes).map_err(|error| {
+        let (valid, rest) = bytes.split_at_checked(error.valid_up_to()).unwrap_or_default();
+        let message = match rest {
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "UTF-16 begins here, in a file that began as UTF-8",
+            [0xa0, ..] => "a byte here is not UTF-8: 0xA0, the no-break space of Latin-1",
+            _ => "a byte here is not UTF-8",
+        };
+        undecodable(&String::from_utf8_lossy(valid), message)
+    })
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Fault> {
+    let (pairs, odd) = bytes.as_chunks();
+    let mut text = String::with_capacity(pairs.len());
+    for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
+        let c = decoded.map_err(|_| undecodable(&text, "half a surrogate pair in UTF-16"))?;
+        text.push(c);
+    }
+    if odd.is_empty() { Ok(text) } else { Err(undecodable(&text, "the file ends within a UTF-16 character")) }
+}
+
+fn undecodable(before: &str, message: &str) -> Fault {
+    Fault::of(&NOT_UTF8, Place::START.after(before), message)
+}
+
+/// Characters that YAML allows only as escapes (YAML 1.1 §5.1).
+fn is_forbidden(c: char) -> bool {
+    c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{85}')
+}

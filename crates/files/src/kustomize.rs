@@ -1,0 +1,156 @@
+//! Kustomizations. They are not built: the files beside them are read as written, and diagnostics say so.
+
+use crate::contents::{folder_argument, mentions_gateway_api};
+use crate::positions::at;
+use crate::rules::{DUPLICATE, KUSTOMIZATION, KUSTOMIZE_PATCH, NOT_AN_OBJECT};
+use crate::yaml::{Content, Node, Place};
+use portcullis_api::admission::rules::NO_KIND;
+use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+/// What a kustomization says that matters here.
+pub(crate) struct Kustomization {
+    pub(crate) diagnostic: Diagnostic,
+    /// Its patch files, relative to its folder.
+    pub(crate) patches: Vec<PathBuf>,
+}
+
+impl Kustomization {
+    /// Reads a document, if it is a kustomization: by its `apiVersion`, or without one by its kind or file name.
+    pub(crate) fn of(file: &Path, node: &Node) -> Option<Self> {
+        let is_one = match (text(node, "apiVersion"), text(node, "kind")) {
+            (Some(version), _) => version.starts_with("kustomize.config.k8s.io/"),
+            (None, Some(kind)) => kind == "Kustomization",
+            (None, None) => {
+                file.file_stem().is_some_and(|stem| stem.eq_ignore_ascii_case("kustomization"))
+                    && node.get("spec").is_none()
+            }
+        };
+        if !is_one {
+            return None;
+        }
+        let patches = || {
+            ["patches", "patchesJson6902", "patchesStrategicMerge"]
+                .into_iter()
+                .flat_map(|key| list(node, key))
+        };
+        let mut replaced =
+            list(node, "replacements").iter().flat_map(|replacement| list(replacement, "targets"));
+        let diagnostic = if patches().any(patches_routing)
+            || replaced.any(|target| target.get("select").is_some_and(selects_routing))
+        {
+            let message = "a kustomization that patches Gateway API objects, and has not been built";
+            Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message)
+        } else {
+            let message = "a kustomization, which has no effect: files are read as they are written";
+            Diagnostic::new(&KUSTOMIZATION, FieldPath::ROOT, message)
+        };
+        let files = patches().filter_map(|patch| text(patch, "path").or(patch.as_str()));
+        let patches = files.filter(|name| !name.contains('\n')).map(PathBuf::from).collect();
+        Some(Self { diagnostic: diagnostic.with_hint(hint(file)), patches })
+    }
+}
+
+fn text<'a>(node: &'a Node, key: &str) -> Option<&'a str> {
+    node.get(key)?.as_str()
+}
+
+fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
+    match node.get(key).map(|node| &node.content) {
+        Some(Content::Sequence(items)) => items,
+        _ => &[],
+    }
+}
+
+/// Whether a patch may change a Gateway API object, as far as the kustomization itself tells.
+fn patches_routing(patch: &Node) -> bool {
+    match patch.get("target") {
+        Some(target) => selects_routing(target),
+        None => text(patch, "patch").or(patch.as_str()).is_some_and(mentions_gateway_api),
+    }
+}
+
+/// Whether a selector may select a Gateway API object. Its group and kind are regular expressions.
+fn selects_routing(selector: &Node) -> bool {
+    let is_literal = |kind: &str| kind.chars().all(|c| c.is_ascii_alphanumeric());
+    let ours = || Kind::ALL.iter().filter(|kind| mentions_gateway_api(&kind.api_version()));
+    match (text(selector, "group"), text(selector, "kind")) {
+        (Some(group), _) if !group.is_empty() && !group.contains('*') => group.contains("gateway"),
+        (_, Some(kind)) if is_literal(kind) => ours().any(|known| known.as_str() == kind),
+        (_, Some(kinds)) => kinds.contains(['.', '[']) || ours().any(|known| kinds.contains(known.as_str())),
+        (_, None) => true,
+    }
+}
+
+fn hint(kustomization: &Path) -> String {
+    format!(
+        "build it first: kubectl kustomize {} | portcullis check -",
+        folder_argument(kustomization.parent())
+    )
+}
+
+/// The patch files of all kustomizations, by the kustomization's path.
+#[derive(Default)]
+pub(crate) struct Patches(BTreeMap<PathBuf, Vec<PathBuf>>);
+
+impl Patches {
+    /// Notes the patch files that a file names now.
+    pub(crate) fn set(&mut self, file: &Path, relative: &[PathBuf]) {
+        if relative.is_empty() {
+            self.0.remove(file);
+        } else {
+            self.0.insert(file.to_owned(), relative.iter().map(|patch| beside(file, patch)).collect());
+        }
+    }
+
+    /// Replaces what is said about patch files, which are not whole objects, with one error for each that patches an
+    /// object of a kind that is read. `objects` are those of a file, and `shown` its name in diagnostics.
+    pub(crate) fn explain(
+        &self,
+        diagnostics: &mut Vec<Diagnostic>,
+        objects: impl Fn(&Path) -> Vec<ObjectKey>,
+        shown: impl Fn(&Path) -> PathBuf,
+    ) {
+        let owners =
+            self.0.iter().flat_map(|(owner, patches)| patches.iter().map(move |patch| (patch, owner)));
+        let (mut files, mut patched, mut errors) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        for (patch, owner) in owners.collect::<BTreeMap<_, _>>() {
+            let (file, keys) = (Arc::new(shown(patch)), objects(patch));
+            if let Some(key) = keys.first() {
+                let owner = shown(owner);
+                let message = format!("a patch of {}, which has not been built", owner.display());
+                let error =
+                    Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message).with_hint(hint(&owner));
+                errors.push(error.about(key.clone()).at(at(&file, Place::START)));
+            }
+            patched.extend(keys);
+            files.insert(file);
+        }
+        diagnostics.retain(|found| {
+            let in_patch = found.position.as_ref().is_some_and(|position| files.contains(&position.file));
+            let is_patched = found.object.as_ref().is_some_and(|key| patched.contains(key));
+            let is_of_fragment =
+                is_patched || !found.is_error() || [&NO_KIND, &NOT_AN_OBJECT].contains(&found.rule);
+            if in_patch { !is_of_fragment } else { !(is_patched && found.rule == &DUPLICATE) }
+        });
+        if !errors.is_empty() {
+            diagnostics.extend(errors);
+            diagnostics.sort_by(|one, other| one.position.cmp(&other.position));
+        }
+    }
+}
+
+/// The path that a file means by a relative one.
+fn beside(file: &Path, relative: &Path) -> PathBuf {
+    let mut path = file.parent().unwrap_or(file).to_owned();
+    for component in relative.components() {
+        match component {
+            Component::CurDir => {}
+            Component::ParentDir => drop(path.pop()),
+            other => path.push(other),
+        }
+    }
+    path
+}

@@ -1,0 +1,98 @@
+//! The section on what files and regular expressions may be.
+
+use std::fmt::Write;
+
+use portcullis_api::admission;
+use portcullis_api::diagnostic::grouped;
+use portcullis_files::limits as files;
+use portcullis_model::Pattern;
+use portcullis_resolve::PATTERN_BUDGET_BYTES;
+
+const FILES: &str = "\n## Input\n\n\
+These limits are fixed. A file that is past one is rejected as a whole: `run` does not start with it, and a running\n\
+process keeps serving the file's last good version. A node is a key, a scalar, a list or a mapping.\n";
+
+const DIAGNOSTICS: &str = "\n### Diagnostics\n\n\
+Findings past these numbers are counted in one more diagnostic of the same code (`and 4,000 more`). They still reject\n\
+their object. What is found about accepted objects, such as a missing Service, is in their status and is not capped.\n";
+
+const PATTERNS: &str = "\n### Regular expressions\n\n\
+These hold in a cluster too. An expression compiles to a size in proportion to its text, except for counted repetitions:\n\
+`x{1000}` adds about 48 KB, `[a-z0-9-]{1,63}` about 11 KB. Equal expressions are compiled once.\n";
+
+const PATTERN_BUDGET: &str = "\n\
+Namespaces share the budget by max-min fairness: one that needs no more than an equal share is never affected by the\n\
+others. Within a namespace older routes come first, and of equally old ones (as from files) the smaller. The requests of\n\
+a rule that is past either limit get 500 and do not fall through to another rule. They are matched with the repetitions\n\
+left open (`x{5000}` as `x{32,}`), so the rule may take more requests than it names.\n";
+
+pub(super) fn section() -> String {
+    let (object, file) = (admission::MAX_DIAGNOSTICS_PER_RULE, files::MAX_DIAGNOSTICS_PER_RULE);
+    let diagnostics = [
+        ("Diagnostics of one code for an object", grouped(object), "counted"),
+        ("Diagnostics of one code for a file", grouped(file), "counted"),
+        (
+            "Warnings about kustomizations, and about Helm charts",
+            grouped(files::MAX_TOOL_WARNINGS),
+            "counted",
+        ),
+    ];
+    let free = format!("{} KiB", Pattern::FREE_REPETITION_BYTES >> 10);
+    let patterns = [
+        ("Automaton of one expression", format!("{} KiB", Pattern::MAX_BYTES >> 10), "PC0410"),
+        ("What repetitions may add to any expression", free, "it draws on the budget"),
+        ("Budget: what they add to all larger ones", format!("{} MiB", PATTERN_BUDGET_BYTES >> 20), "PC0422"),
+    ];
+    [
+        FILES,
+        &table(&of_files()),
+        DIAGNOSTICS,
+        &table(&diagnostics),
+        PATTERNS,
+        &table(&patterns),
+        PATTERN_BUDGET,
+    ]
+    .concat()
+}
+
+/// What is limited, to how much, and what comes of more.
+type Row = (&'static str, String, &'static str);
+
+fn of_files() -> [Row; 8] {
+    let alias_nodes = format!(
+        "{}, and 1 for each {} bytes of the file",
+        grouped(files::ALIAS_NODES),
+        files::FILE_BYTES_PER_ALIAS_NODE
+    );
+    let alias_bytes = format!("{} MiB, and the size of the file", files::ALIAS_BYTES >> 20);
+    [
+        (
+            "Size of a file, or of the standard input",
+            format!("{} MiB", files::MAX_FILE_BYTES >> 20),
+            "PC0102",
+        ),
+        (
+            "Nodes of one object, or of any other mapping or flat list",
+            grouped(files::MAX_OBJECT_NODES),
+            "PC0102",
+        ),
+        ("Nodes of one `List` of objects", grouped(files::MAX_DOCUMENT_NODES), "PC0102"),
+        ("Levels of nesting", grouped(files::MAX_DEPTH), "PC0104"),
+        ("Nodes that aliases and merge keys add to a file", alias_nodes, "PC0104"),
+        ("Text that aliases add to a file", alias_bytes, "PC0104"),
+        ("Nodes of the rejected objects of a file", grouped(files::MAX_REJECTED_NODES), "PC0109"),
+        (
+            "Levels of folders; each folder is visited once, whatever links lead to it",
+            grouped(files::MAX_FOLDERS),
+            "PC0110",
+        ),
+    ]
+}
+
+fn table(rows: &[Row]) -> String {
+    let mut table = String::from("\n| what | limit | past it |\n|---|---|---|\n");
+    for (what, limit, past) in rows {
+        let _ = writeln!(table, "| {what} | {limit} | {past} |");
+    }
+    table
+}
