@@ -5,6 +5,9 @@
 //! are set (`defaults`), then `metadata` and `structure` are examined, and the CRDs' CEL
 //! rules last, and only where nothing is missing, too long, too many or of a wrong type. Kinds of
 //! Kubernetes itself have no CRD; `core_kinds` examines what a user of files gets wrong.
+//!
+//! Stricter than an API server: an unknown field that could hide a protection is an error (`protections`). What a
+//! rejected object covers is still read ([`salvage`]), so that its traffic can be refused.
 
 mod core_kinds;
 mod corrections;
@@ -12,8 +15,11 @@ mod defaults;
 mod earlier_releases;
 mod identify;
 mod metadata;
+mod policies;
+mod protections;
 mod prune;
 pub mod rules;
+pub mod salvage;
 mod structure;
 
 use serde_json::{Map, Value};
@@ -82,9 +88,11 @@ fn admit_with(status: Status, value: Value) -> Admitted {
     metadata::normalise(kind, &mut fields, &mut findings);
     let key = key_of(kind, &fields);
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
-    let object = match served(kind, identity.version) {
-        Some(served) => admit_ours(kind, served, status, fields, &mut findings),
-        None => core_kinds::admit(kind, fields, &mut findings),
+    findings.in_protecting_policy = kind.can_protect();
+    let object = match (served(kind, identity.version), policies::served(kind)) {
+        (Some(served), _) => admit_ours(kind, served, status, fields, &mut findings),
+        (None, Some(served)) => policies::admit(served, status, fields, &mut findings),
+        (None, None) => core_kinds::admit(kind, fields, &mut findings),
     };
     let object = object.filter(|_| !findings.refuse());
     let mut diagnostics = findings.found.into_vec();
@@ -187,11 +195,18 @@ struct Findings {
     path: FieldPath,
     /// Whether something was found that keeps the CEL rules from running.
     block_cel: bool,
+    /// Whether the object is a policy that protects its targets, so that no unknown field is harmless.
+    in_protecting_policy: bool,
 }
 
 impl Default for Findings {
     fn default() -> Self {
-        Self { found: Capped::new(MAX_DIAGNOSTICS_PER_RULE), path: FieldPath::ROOT, block_cel: false }
+        Self {
+            found: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            path: FieldPath::ROOT,
+            block_cel: false,
+            in_protecting_policy: false,
+        }
     }
 }
 

@@ -84,6 +84,16 @@ kinds! {
     Backend ("Backend") = ENVOY_GATEWAY, "backends", namespaced, ["v1alpha1"];
     /// How proxies are set up, by Envoy Gateway's type.
     EnvoyProxy ("EnvoyProxy") = ENVOY_GATEWAY, "envoyproxies", namespaced, ["v1alpha1"];
+    /// Authentication and authorization, by Envoy Gateway's type.
+    SecurityPolicy ("SecurityPolicy") = ENVOY_GATEWAY, "securitypolicies", namespaced, ["v1alpha1"];
+    /// Settings for client connections, by Envoy Gateway's type.
+    ClientTrafficPolicy ("ClientTrafficPolicy") = ENVOY_GATEWAY, "clienttrafficpolicies", namespaced, ["v1alpha1"];
+    /// Settings for requests to backends, by Envoy Gateway's type.
+    BackendTrafficPolicy ("BackendTrafficPolicy") = ENVOY_GATEWAY, "backendtrafficpolicies", namespaced, ["v1alpha1"];
+    /// Extensions that process requests, by Envoy Gateway's type.
+    EnvoyExtensionPolicy ("EnvoyExtensionPolicy") = ENVOY_GATEWAY, "envoyextensionpolicies", namespaced, ["v1alpha1"];
+    /// Patches to Envoy's configuration, by Envoy Gateway's type.
+    EnvoyPatchPolicy ("EnvoyPatchPolicy") = ENVOY_GATEWAY, "envoypatchpolicies", namespaced, ["v1alpha1"];
     /// A Kubernetes Service.
     Service ("Service") = "", "services", namespaced, ["v1"];
     /// Endpoints of a Service.

@@ -37,6 +37,7 @@ pub mod listener_set;
 pub mod names;
 pub mod object;
 mod patterns;
+pub mod policy;
 pub mod port;
 pub mod quantity;
 pub mod recent;

@@ -23,6 +23,9 @@ use crate::{
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
     names::ObjectKey,
+    policy::{
+        BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy,
+    },
     reference_grant::ReferenceGrant,
     secret::Secret,
     tls_route::TlsRoute,
@@ -92,6 +95,16 @@ objects! {
     Backend,
     /// How proxies are set up.
     EnvoyProxy,
+    /// Authentication and authorization.
+    SecurityPolicy,
+    /// Settings for client connections.
+    ClientTrafficPolicy,
+    /// Settings for requests to backends.
+    BackendTrafficPolicy,
+    /// Extensions that process requests.
+    EnvoyExtensionPolicy,
+    /// Patches to Envoy's configuration.
+    EnvoyPatchPolicy,
     /// A Kubernetes Service.
     Service,
     /// Endpoints of a Service.

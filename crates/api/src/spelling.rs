@@ -6,7 +6,7 @@ pub fn nearest<'a>(written: &str, names: impl Iterator<Item = &'a str>) -> Optio
 }
 
 /// The name nearest to `written`, if at most `far` characters of it differ; capitals do not.
-pub(crate) fn nearest_within<'a>(
+pub fn nearest_within<'a>(
     far: usize,
     written: &str,
     names: impl Iterator<Item = &'a str>,

@@ -106,9 +106,12 @@ object! {
     #[derive(Eq, Default)]
     pub struct PolicyStatus {
         /// Verdicts, of all controllers.
-        pub ancestors: Vec<PolicyAncestorStatus> [.max_items(16)] = Required,
+        pub ancestors: Vec<PolicyAncestorStatus> [.max_items(MAX_ANCESTORS)] = Required,
     }
 }
+
+/// Entries of a policy's `status.ancestors`, at most.
+pub const MAX_ANCESTORS: usize = 16;
 
 object! {
     /// What one controller says about a policy under one ancestor.

@@ -28,13 +28,15 @@ pub(crate) const fn is_held(kind: Kind) -> bool {
 /// Whether the status of a kind is ours to write.
 pub(crate) const fn has_status_of_ours(kind: Kind) -> bool {
     use Kind::{
-        Backend, BackendTlsPolicy, ClusterTrustBundle, ConfigMap, EndpointSlice, EnvoyProxy, Gateway,
-        GatewayClass, GrpcRoute, HttpRoute, ListenerSet, Namespace, ReferenceGrant, Secret, Service,
-        TcpRoute, TlsRoute, UdpRoute,
+        Backend, BackendTlsPolicy, BackendTrafficPolicy, ClientTrafficPolicy, ClusterTrustBundle, ConfigMap,
+        EndpointSlice, EnvoyExtensionPolicy, EnvoyPatchPolicy, EnvoyProxy, Gateway, GatewayClass, GrpcRoute,
+        HttpRoute, ListenerSet, Namespace, ReferenceGrant, Secret, SecurityPolicy, Service, TcpRoute,
+        TlsRoute, UdpRoute,
     };
     match kind {
         GatewayClass | Gateway | ListenerSet | HttpRoute | GrpcRoute | TlsRoute | TcpRoute | UdpRoute
-        | BackendTlsPolicy | Backend | EnvoyProxy => true,
+        | BackendTlsPolicy | Backend | EnvoyProxy | SecurityPolicy | ClientTrafficPolicy
+        | BackendTrafficPolicy | EnvoyExtensionPolicy | EnvoyPatchPolicy => true,
         ReferenceGrant | Service | EndpointSlice | Secret | ConfigMap | Namespace | ClusterTrustBundle => {
             false
         }

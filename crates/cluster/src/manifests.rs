@@ -57,14 +57,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
         let is_judged = kind.is_route()
-            || matches!(
-                kind,
-                Kind::GatewayClass
-                    | Kind::Gateway
-                    | Kind::ListenerSet
-                    | Kind::BackendTlsPolicy
-                    | Kind::EnvoyProxy
-            );
+            || kind.is_policy()
+            || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::EnvoyProxy);
         if is_judged {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }

@@ -85,7 +85,7 @@ pub(crate) fn merge(
         Kind::GatewayClass | Kind::Backend | Kind::Gateway | Kind::ListenerSet => {
             ours.holder(before, &desired, &mut after)
         }
-        Kind::BackendTlsPolicy => ours.entries(&entries::ANCESTORS, before, &desired, &mut after),
+        kind if kind.is_policy() => ours.entries(&entries::ANCESTORS, before, &desired, &mut after),
         Kind::EnvoyProxy => ours.entries(&entries::USERS, before, &desired, &mut after),
         _ => ours.entries(&entries::PARENTS, before, &desired, &mut after),
     };

@@ -1,18 +1,20 @@
 //! From the bytes of a file to the objects in it.
 
 mod explain;
+mod mention;
 mod non_objects;
 mod sops;
 mod templates;
 
 use crate::kustomize::Kustomization;
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
-use crate::positions::{Layouts, Source, at};
+use crate::positions::{Layouts, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
 use crate::yaml::{self, Content, Fault, Node, Place, Scalar};
 use crate::{encoding, invisible};
+pub(crate) use mention::Mention;
 use portcullis_api::diagnostic::{Capped, grouped};
-use portcullis_api::{Admitted, Diagnostic, FieldPath, Kind, Object, ObjectKey, Position, admit};
+use portcullis_api::{Admitted, Diagnostic, FieldPath, Kind, Object, Position, admit};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,37 +34,47 @@ pub(crate) struct Contents {
     pub(crate) patches: Vec<PathBuf>,
 }
 
-/// One object in a file.
-#[derive(Clone, Debug)]
-pub(crate) struct Mention {
-    pub(crate) key: ObjectKey,
-    /// None if admission refused it.
-    pub(crate) object: Option<Object>,
-    pub(crate) source: Source,
+/// Why a file cannot be used.
+#[derive(Debug)]
+pub(crate) struct Unusable {
+    pub(crate) diagnostics: Vec<Diagnostic>,
+    /// The protecting policies in those of its documents that could be read: their targets must not be served open.
+    pub(crate) policies: Vec<Mention>,
+}
+
+impl From<Diagnostic> for Unusable {
+    fn from(diagnostic: Diagnostic) -> Self {
+        Self { diagnostics: vec![diagnostic], policies: Vec::new() }
+    }
 }
 
 /// Reads a file; an error is all that keeps it from being read, with what is wrong in the rest of it.
-pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, Vec<Diagnostic>> {
+pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, Unusable> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
-        return Err(vec![diagnostic(file, Fault::of(&TOO_LARGE, Place::START, message))]);
+        return Err(diagnostic(file, Fault::of(&TOO_LARGE, Place::START, message)).into());
     }
-    let text = encoding::decode(bytes).map_err(|fault| vec![diagnostic(file, fault)])?;
+    let text = encoding::decode(bytes).map_err(|fault| diagnostic(file, fault))?;
     let mut documents = Documents::new(file);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
         Err(faults) => faults.into_iter().for_each(|fault| documents.fault(fault)),
     });
     let (diagnostics, mut faults) = (documents.diagnostics.into_vec(), documents.faults.into_vec());
+    let unusable = |diagnostics: Vec<Diagnostic>| {
+        let policies =
+            documents.policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics));
+        Unusable { policies: policies.collect(), diagnostics }
+    };
     let Some(first) = faults.first_mut() else { return Ok(Contents { diagnostics, ..documents.contents }) };
     if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
         let lines = lines_up_to(&text, position.line);
         if let Some(template) = templates::unparsed(file, &text, &lines) {
-            return Err(vec![template.at(position)]);
+            return Err(unusable(vec![template.at(position)]));
         }
         explain::syntax_error(first, &lines);
     }
-    Err(diagnostics.into_iter().chain(faults).collect())
+    Err(unusable(diagnostics.into_iter().chain(faults).collect()))
 }
 
 fn diagnostic(file: &Arc<PathBuf>, fault: Fault) -> Diagnostic {
@@ -93,6 +105,8 @@ struct Documents<'a> {
     diagnostics: Capped,
     /// What keeps the whole file from being used.
     faults: Capped,
+    /// The policies that can protect, in case the file turns out to be unusable.
+    policies: Vec<(Mention, Node)>,
     rejected_nodes: usize,
     /// Whether the last document was an object of a kind that is read.
     follows_object: bool,
@@ -106,6 +120,7 @@ impl<'a> Documents<'a> {
             layouts: Layouts::default(),
             diagnostics: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
             faults: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            policies: Vec::new(),
             rejected_nodes: 0,
             follows_object: false,
         }
@@ -171,15 +186,20 @@ impl<'a> Documents<'a> {
         } else if node.get("metadata").is_none() {
             self.note_non_object(node); // a file that ends within `kind` names a kind that is not read
         }
+        let mentions = match (admitted.key, admitted.object) {
+            (Some(key), Some(object)) => vec![Mention::admitted(key, completed(object), source.clone())],
+            (key, _) => Mention::rejected(key, &admitted.diagnostics, node, &source),
+        };
         self.diagnostics.extend(admitted.diagnostics.into_iter().map(|diagnostic| {
             let position = source.locate(&diagnostic.path);
             explain::with_cause(diagnostic, node).at(position)
         }));
-        let Some(key) = admitted.key else { return };
-        if admitted.object.is_none() {
+        if mentions.iter().any(|mention| mention.object.is_none()) {
             self.count_rejected(nodes, node.place);
         }
-        self.contents.mentions.push(Mention { key, object: admitted.object.map(completed), source });
+        let policy = mentions.last().filter(|mention| mention.key.kind.can_protect());
+        self.policies.extend(policy.map(|policy| (policy.clone(), node.clone())));
+        self.contents.mentions.extend(mentions);
     }
 
     fn count_rejected(&mut self, nodes: usize, place: Place) {

@@ -1,9 +1,10 @@
 //! What all files together say: which object is served from which file, and what its last good version is.
 //!
 //! An object belongs to the first file, in the order of paths, that mentions it. While that file, or the
-//! object in it, cannot be read, its last good version stays.
+//! object in it, cannot be read, its last good version stays. A rejected object without one is reported to the store,
+//! so that the traffic it covers is refused.
 
-use crate::contents::{Contents, Mention};
+use crate::contents::{Contents, Mention, Unusable};
 use crate::positions::Source;
 use crate::rules::DUPLICATE;
 use crate::sources::Sources;
@@ -14,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod namespaces;
+mod rejections;
 
 /// What tells a file from all others under whatever name: device and inode.
 pub(crate) type Identity = (u64, u64);
@@ -26,6 +28,7 @@ pub(crate) struct Corpus {
     /// What is wrong with files, as of the last attempt; the others are absent.
     diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
     served: HashMap<ObjectKey, Object>,
+    rejections: rejections::Rejections,
     sources: Sources,
     duplicates: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     namespaces: namespaces::Namespaces,
@@ -56,18 +59,29 @@ impl Corpus {
         &mut self,
         path: &Path,
         identity: Option<Identity>,
-        contents: Result<Contents, Vec<Diagnostic>>,
+        contents: Result<Contents, Unusable>,
     ) {
         let path = Arc::<Path>::from(path);
         let file = self.files.entry(Arc::clone(&path)).or_default();
         file.identity = identity;
         let Contents { mut mentions, diagnostics, anonymous, .. } = match contents {
             Ok(contents) => contents,
-            Err(diagnostics) => return self.note(path, diagnostics),
+            Err(Unusable { diagnostics, mut policies }) => {
+                policies.retain(|new| of_object(&file.mentions, &new.key).all(|old| old.is_substitute));
+                if policies.is_empty() && !file.mentions.iter().any(|old| old.is_substitute) {
+                    return self.note(path, diagnostics);
+                }
+                Contents { mentions: policies, diagnostics, anonymous: true, ..Contents::default() }
+            }
         };
         if anonymous {
             let named: HashSet<ObjectKey> = mentions.iter().map(|mention| mention.key.clone()).collect();
-            mentions.extend(file.mentions.iter().filter(|kept| !named.contains(&kept.key)).cloned());
+            let is_kept = |old: &&Mention| !old.is_substitute && !named.contains(&old.key);
+            let kept: Vec<Mention> = file.mentions.iter().filter(is_kept).cloned().collect();
+            // A route that has lost its name or kind is probably one of these, and that is its last good version.
+            let has_last_good = |new: &Mention| kept.iter().any(|old| old.key.kind == new.key.kind);
+            mentions.retain(|new| !new.is_substitute || new.key.kind.is_policy() || !has_last_good(new));
+            mentions.extend(kept);
         }
         mentions.sort_by(|one, other| one.key.cmp(&other.key));
         mentions.shrink_to_fit();
@@ -121,6 +135,10 @@ impl Corpus {
         let mut changes = Vec::new();
         for key in std::mem::take(&mut self.touched) {
             self.settle_object(&key, &mut changes);
+            let refusal = self.mentions(&key).next().and_then(|(_, first)| first.refusal.clone());
+            // A policy's last good version may lack targets that the rejected one adds.
+            let refusal = refusal.filter(|_| key.kind.is_policy() || !self.served.contains_key(&key));
+            changes.extend(self.rejections.set(&key, refusal));
         }
         let served = &self.served;
         self.namespaces.settle(|key| served.contains_key(key), &mut changes);

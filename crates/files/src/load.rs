@@ -3,7 +3,7 @@
 use crate::reader::Reader;
 use crate::sources::Sources;
 use portcullis_api::{Diagnostic, Object};
-use portcullis_store::Change;
+use portcullis_store::{Change, Report};
 use std::path::{Path, PathBuf};
 
 /// What files say at one time.
@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 pub struct Loaded {
     /// Every object that admission lets pass, each once, and the Namespaces that they need.
     pub objects: Vec<Object>,
+    /// The routes, ListenerSets and policies that admission rejects: the traffic that they cover is to be refused.
+    pub rejected: Vec<Report>,
     /// All that is wrong, by file and place.
     pub diagnostics: Vec<Diagnostic>,
     /// Where the objects were written.
@@ -34,11 +36,20 @@ pub fn read(name: &Path, bytes: &[u8]) -> Loaded {
 impl Loaded {
     /// What a reader has read at its start.
     pub(crate) fn of(reader: &mut Reader) -> Self {
-        let objects = reader.settle().into_iter().filter_map(|change| match change {
-            Change::Put(object) => Some(object),
-            Change::Remove(_) | Change::Report(_) | Change::Retract(_) => None,
-        });
-        let objects = objects.collect();
-        Self { objects, diagnostics: reader.diagnostics(), sources: reader.sources() }
+        let (mut objects, mut rejected) = (Vec::new(), Vec::new());
+        for change in reader.settle() {
+            match change {
+                Change::Put(object) => objects.push(object),
+                Change::Report(report) => rejected.push(report),
+                Change::Remove(_) | Change::Retract(_) => {}
+            }
+        }
+        Self { objects, rejected, diagnostics: reader.diagnostics(), sources: reader.sources() }
+    }
+
+    /// Takes the objects and rejections out, as the changes that put them into an empty store.
+    pub fn take_changes(&mut self) -> impl Iterator<Item = Change> + use<> {
+        let objects = std::mem::take(&mut self.objects).into_iter().map(Change::Put);
+        objects.chain(std::mem::take(&mut self.rejected).into_iter().map(Change::Report))
     }
 }

@@ -102,7 +102,7 @@ impl Reader {
             Err(error) => {
                 let position = Position { file, line: 1, column: 1 };
                 let diagnostic = Diagnostic::new(&UNREADABLE, FieldPath::ROOT, io_words(&error)).at(position);
-                self.corpus.put(path, None, Err(vec![diagnostic]));
+                self.corpus.put(path, None, Err(diagnostic.into()));
             }
         }
     }

@@ -110,9 +110,12 @@ impl Control {
         while !set.is_empty() || !self.begun {
             let changed = self.resolver.update(&self.store, &set);
             taken.judged.extend(changed.objects);
+            let mut reports = self.resolver.last_good_parameters(&self.store, &set);
             taken.changes.merge(set);
-            let retracted = if changed.model || !self.begun { self.serve() } else { Vec::new() };
-            set = self.store.apply(retracted);
+            if changed.model || !self.begun {
+                reports.extend(self.serve());
+            }
+            set = self.store.apply(reports);
         }
         self.tell(&taken.judged);
         Ok(taken)

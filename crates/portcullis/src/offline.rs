@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_files::Sources;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
-use portcullis_store::{Change, Store};
+use portcullis_store::Store;
 
 use crate::controller::AccessOptions;
 use crate::envoy::bootstrap;
@@ -54,9 +54,9 @@ impl Offline {
     }
 
     fn read_by(paths: &[PathBuf], engine: impl FnOnce(&Store) -> Engine) -> Self {
-        let loaded = portcullis_files::load(paths);
+        let mut loaded = portcullis_files::load(paths);
         let mut store = Store::new();
-        store.apply(loaded.objects.into_iter().map(Change::Put));
+        store.apply(loaded.take_changes());
         let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
         Self { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver }
     }

@@ -101,12 +101,12 @@ impl Run {
         &self,
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
-        loaded: Loaded,
+        mut loaded: Loaded,
     ) -> Result<Control, Failure> {
         let stand_ins = self.echo.map(|address| StandIns::on(address.0));
+        let objects = loaded.take_changes();
         let mut control = Control::new(engine, data_plane, self.port_offset, stand_ins, loaded.sources);
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
-        let objects = loaded.objects.into_iter().map(Change::Put);
         control.take(std::iter::once(addresses).chain(objects).collect()).await?;
         Ok(control)
     }

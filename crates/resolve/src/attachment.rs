@@ -21,7 +21,7 @@ use crate::view::View;
 pub(crate) use attached::{ListenerRoutes, RouteCount};
 pub(crate) use reach::{Reach, ReachOf};
 
-/// What routes see of a Gateway or ListenerSet. Nothing if it is absent, of another kind or not ours.
+/// What routes see of a Gateway or ListenerSet. Nothing if it is absent, rejected, of another kind or not ours.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachPoints {
     pub(crate) parent: ObjectKey,
@@ -49,6 +49,9 @@ impl Query for AttachPoints {
     type Value = Option<Parent>;
 
     fn compute(&self, view: &View<'_>) -> Option<Parent> {
+        if view.rejection(&self.parent).is_some() {
+            return None;
+        }
         let gateway = view.get(&OurGateway { key: parent_of(view, &self.parent)? });
         let controller = gateway.as_ref().as_ref()?.class.controller.clone();
         let listeners = view.get(&DeclaredListeners { owner: self.parent.clone() });

@@ -10,6 +10,7 @@ mod own;
 mod room;
 mod targets;
 
+pub(crate) use ancestors::reference as ancestor_reference;
 pub(crate) use outcome::{outcome, refused_status};
 pub(crate) use own::OwnTls;
 pub(crate) use room::Unapplied;

@@ -27,6 +27,10 @@ macro_rules! causes {
 }
 
 causes! {
+    // A code of admission's range, which it had while these policies were not read.
+    POLICY_NOT_ENFORCED = "PC0253" Error "NotEnforced",
+        "a protecting policy is not enforced yet, so the traffic of its targets is refused",
+        "use an ExternalAuth filter, the Gateway's spec.tls.frontend or the listener option portcullis.dev/minimumVersion instead, and remove that from the policy";
     // Gateway classes and Gateways.
     CLASS_PARAMETERS = "PC0301" Error "InvalidParameters",
         "the class's parametersRef cannot be used",
@@ -38,7 +42,7 @@ causes! {
         "the Gateway's class does not exist or is not ours",
         "create a GatewayClass of this name, or correct spec.gatewayClassName";
     CLASS_REFUSED = "PC0304" Warning "Pending",
-        "the Gateway's class is refused",
+        "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
         "see the GatewayClass's own conditions";
     GATEWAY_PARAMETERS = "PC0305" Error "InvalidParameters",
         "the Gateway's infrastructure.parametersRef cannot be used",
@@ -252,6 +256,13 @@ causes! {
     RULE_PATTERN_BUDGET = "PC0422" Error "UnsupportedValue",
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
+    // Envoy Gateway's policies.
+    POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
+        "a policy of Envoy Gateway that has no effect yet",
+        "check that the traffic can do without it; the targets are served as if it were absent";
+    POLICY_NO_TARGET = "PC0451" Warning "",
+        "a policy's target, or the section of it that the policy names, does not exist",
+        "correct the name; targets are in the policy's namespace, and a section is a listener or a named rule";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
@@ -290,7 +301,7 @@ causes! {
         "another policy, older or first by name, governs the target",
         "remove one of the policies, or let one name a port in sectionName";
     POLICY_TARGET = "PC0513" Error "TargetNotFound",
-        "the policy's target, or the port of it that the policy names, does not exist",
+        "the policy's target, or the port of it that the policy names, does not exist; a backend that it was meant for gets no traffic",
         "name a Service, or a port of it by its name, in the policy's namespace";
     POLICY_NO_CA = "PC0514" Error "NoValidCACertificate",
         "no CA certificate of the policy can be used, so its targets get no traffic",

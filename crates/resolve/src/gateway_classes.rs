@@ -2,11 +2,13 @@
 
 mod bundle;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_api::gateway_class::{GatewayClass, GatewayClassStatus, SupportedFeature};
 use portcullis_api::status::ControllerName;
 use portcullis_api::{Kind, ObjectKey};
+use portcullis_store::{Change, ChangeSet, Report, ReportKey};
 
 use crate::causes::BUNDLE_VERSION_UNKNOWN;
 use crate::engine::Source;
@@ -28,7 +30,11 @@ pub(crate) struct OurClass {
     pub(crate) controller: ControllerName,
     /// Whether the class was written for another controller; its manifests are then taken as they are.
     pub(crate) foreign: bool,
+    /// Whether its parameters cannot be used.
     pub(crate) refused: bool,
+    /// Whether it is refused and has no last good parameters either. Defaults might lack a protection, so its Gateways
+    /// serve nothing.
+    pub(crate) lacks_settings: bool,
     pub(crate) name: Arc<str>,
     /// The EnvoyProxy that governs its Gateways.
     pub(crate) parameters: Option<ObjectKey>,
@@ -48,7 +54,10 @@ impl Query for Class {
         let foreign = is_foreign(view, &class);
         let parameters = envoy_proxy::of_class(view, &class, foreign);
         let proxy = parameters.proxy.as_ref().and_then(|proxy| view.envoy_proxy(proxy));
+        let last_good = parameters.refuse().then(|| view.last_good_parameters(&self.name).cloned());
+        let proxy = proxy.or_else(|| last_good.clone().flatten());
         Some(OurClass {
+            lacks_settings: last_good == Some(None),
             controller,
             foreign,
             refused: parameters.refuse(),
@@ -57,6 +66,26 @@ impl Query for Class {
             parameters: parameters.proxy,
         })
     }
+}
+
+/// For each class of ours whose parameters can be used, that these are its last good ones; and that those of classes
+/// that are gone or have none no longer hold.
+pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<Change> {
+    let changed = |kind| changes.objects.iter().filter(move |key| key.kind == kind);
+    let mut classes: BTreeSet<ObjectKey> = changed(Kind::GatewayClass).cloned().collect();
+    classes.extend(changed(Kind::EnvoyProxy).flat_map(|proxy| view.referring(Kind::GatewayClass, proxy)));
+    let change = |key: ObjectKey| {
+        let class = view.get(&Class { name: Arc::clone(&key.name) });
+        let class = class.as_ref().as_ref();
+        if class.is_some_and(|class| class.refused) {
+            return None;
+        }
+        Some(match class.and_then(|class| view.envoy_proxy(class.parameters.as_ref()?)) {
+            Some(proxy) => Change::Report(Report::LastGoodParameters(key, proxy)),
+            None => Change::Retract(ReportKey::LastGoodParameters(key)),
+        })
+    };
+    classes.into_iter().filter_map(change).collect()
 }
 
 /// Whether a class was written for another controller: only from files are such classes ours.

@@ -97,7 +97,10 @@ impl Query for IsServed {
 /// asked: one without is accepted and not programmed, and so are its ListenerSets.
 pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
     let standing = view.get(&OurGateway { key: gateway.clone() });
-    let ours = standing.as_ref().as_ref().is_some_and(|standing| !standing.parameters_refuse());
+    let ours = standing
+        .as_ref()
+        .as_ref()
+        .is_some_and(|standing| !standing.parameters_refuse() && !standing.class.lacks_settings);
     ours && view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
 }
 

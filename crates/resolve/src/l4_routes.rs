@@ -13,13 +13,13 @@ use crate::backends::{self, Refusal, Speech};
 use crate::causes::{L4_RULE_IGNORED, L4_ZERO_WEIGHT};
 use crate::finding::Finding;
 use crate::origin::origin;
-use crate::routes::{Common, RouteMeaning, ServedRoute};
+use crate::routes::{Closed, Common, RouteMeaning, ServedRoute};
 use crate::view::View;
 
 /// What a route below HTTP means. Nothing if it does not exist.
 ///
 /// Its first rule holds: only v1alpha2 has several, and without matches the first takes everything.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<RouteMeaning> {
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, closed: Option<&Closed>) -> Option<RouteMeaning> {
     let common = Common::read(view, key)?;
     let rules: &[L4RouteRule] = match view.object(key)? {
         Object::TlsRoute(route) => &route.spec.rules,
@@ -29,7 +29,8 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey) -> Option<RouteMeaning> {
     };
     let references = rules.first().map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
     let path = FieldPath::of("spec").field("rules");
-    let reader = Reader { view, key, common, references, path: path.index(0).field("backendRefs") };
+    let failure = closed.and_then(|closed| closed.failure(rules.first().and_then(|rule| rule.name.as_ref())));
+    let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
     let mut meaning = match key.kind {
         Kind::TlsRoute => {
             let (terminated, unresolved, findings) = reader.read(Speech::Stream);
@@ -52,6 +53,8 @@ struct Reader<'a> {
     key: &'a ObjectKey,
     common: Common<'a>,
     references: &'a [BackendRef],
+    /// Why no connection or datagram is forwarded.
+    failure: Option<Failure>,
     path: FieldPath,
 }
 
@@ -63,7 +66,7 @@ impl Reader<'_> {
         for (index, reference) in self.references.iter().enumerate() {
             let (origin, resolved) = backends::resolve_as(self.view, self.key, reference, speech);
             let target = match resolved {
-                Ok(cluster) => Target::Cluster(cluster),
+                Ok(cluster) => self.failure.clone().map_or(Target::Cluster(cluster), Target::Fail),
                 Err(Refusal { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
                     if !cause.reason.is_empty() {

@@ -6,7 +6,7 @@
 //! Read in this order: `resolver` (what is asked), `gateway_classes` and `gateways` (what is ours),
 //! `listeners` and `listener_sets` (which listeners live), `attachment` (which routes they take),
 //! `routes` with `http_routes`, `grpc_routes` and `l4_routes` (what a route means), `backends` (where it leads), `grants`, `certificates`,
-//! `tls_options` and `envoy_proxy`. What can be wrong is one table, `causes`. How work is saved is the business of `memo` and `tally`.
+//! `tls_options`, `envoy_proxy` and `policies`. What can be wrong is one table, `causes`. How work is saved is the business of `memo` and `tally`.
 #![forbid(unsafe_code)]
 
 mod age;
@@ -33,6 +33,7 @@ mod namespaces;
 mod origin;
 mod outcome;
 mod pattern_budget;
+mod policies;
 mod refused;
 mod refused_by_engine;
 mod resolver;

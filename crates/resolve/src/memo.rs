@@ -58,6 +58,8 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 /// way, only those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Dam {
+    /// Whether there is any policy of a kind that can protect.
+    ProtectingKinds,
     /// The policies that are not in effect.
     Policies,
     /// The listeners of ListenerSets that lost.

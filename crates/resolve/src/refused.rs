@@ -1,5 +1,5 @@
-//! Objects that a cluster holds and admission refuses: nothing is served from them, what they guard gets no traffic,
-//! and they say so themselves.
+//! Objects that admission rejects: nothing is served from them, what they cover gets no traffic, and they say so
+//! themselves.
 
 use portcullis_api::gateway::GatewayStatus;
 use portcullis_api::gateway_class::GatewayClassStatus;
@@ -12,17 +12,25 @@ use serde_json::Value;
 
 use crate::attachment::{AttachPoints, parent_key};
 use crate::backend_tls::refused_status;
-use crate::envoy_proxy;
+use crate::engine::Source;
 use crate::finding::{Conditions, condition};
 use crate::gateway_classes::Class;
 use crate::gateways::OurGateway;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
+use crate::{envoy_proxy, policies};
 
 /// What is said about an object that is refused, as far as what is written of it tells whose it is.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(refusal) = view.refusal(key) else { return Outcome::default() };
+    // Whoever reads files reports their mistakes, with positions.
+    let from_files = view.engine().source == Source::Files;
+    let diagnostics = if from_files { &[][..] } else { &refusal.diagnostics };
+    if key.kind.is_envoy_gateway_policy() {
+        return Outcome { diagnostics: diagnostics.into(), ..policies::outcome(view, key) };
+    }
     let status = match key.kind {
+        kind if from_files && !kind.is_policy() => None,
         Kind::GatewayClass => gateway_class(view, refusal),
         Kind::Gateway => gateway(view, refusal),
         Kind::ListenerSet => listener_set(view, key, refusal),
@@ -39,7 +47,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         kind if kind.is_route() => route(view, key, refusal),
         _ => None,
     };
-    Outcome { status: status.map(std::sync::Arc::new), diagnostics: refusal.diagnostics.clone().into() }
+    Outcome { status: status.map(std::sync::Arc::new), diagnostics: diagnostics.into() }
 }
 
 fn gateway_class(view: &View<'_>, refusal: &Refusal) -> Option<Status> {
@@ -96,8 +104,12 @@ fn verdicts(refusal: &Refusal, types: &[(&'static str, &str)]) -> Vec<Condition>
 }
 
 /// The errors, with the fields that they are about.
-fn message(diagnostics: &[Diagnostic]) -> String {
+pub(crate) fn message(diagnostics: &[Diagnostic]) -> String {
+    let text = |error: &Diagnostic| match error.path.is_root() {
+        true => error.message.clone(),
+        false => format!("{}: {}", error.path, error.message),
+    };
     let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error());
-    let errors: Vec<String> = errors.map(|error| format!("{}: {}", error.path, error.message)).collect();
+    let errors: Vec<String> = errors.map(text).collect();
     format!("the object is invalid: {}", errors.join("; "))
 }

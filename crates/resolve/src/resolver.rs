@@ -10,10 +10,11 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::{Diagnostic, ObjectKey};
 use portcullis_model::{EndpointsKey, Model};
-use portcullis_store::{Bucket, ChangeSet, ReportKey, Store};
+use portcullis_store::{Bucket, Change, ChangeSet, ReportKey, Store};
 
 use crate::backends::EndpointsOf;
 use crate::engine::Engine;
+use crate::gateway_classes;
 use crate::gateways::{Governance, GovernanceOf};
 use crate::listeners::Served;
 use crate::memo::{Memo, NodeId};
@@ -80,7 +81,7 @@ impl Resolver {
         };
         let mut stale = vec![resolver.memo.pin(&Served)];
         for kind in SPOKEN_OF {
-            for key in store.keys(&Bucket::all(kind)) {
+            for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
                 stale.push(resolver.adopt(key, Form::Read));
             }
         }
@@ -104,6 +105,14 @@ impl Resolver {
         let view = View::new(store, &self.engine, &self.memo);
         let governance = view.get(&GovernanceOf { gateway: gateway.clone() });
         (*governance).clone()
+    }
+
+    /// The reports that keep each GatewayClass's parameters while they can be used, so that its Gateways keep these
+    /// settings when an edit breaks them. Apply them to the store after an [update](Resolver::update) with `changes`.
+    #[must_use]
+    pub fn last_good_parameters(&self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
+        let view = View::new(store, &self.engine, &self.memo);
+        gateway_classes::last_good_parameters(&view, changes)
     }
 
     /// How many queries have run since the beginning: what changes cost, whatever the machine.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use portcullis_api::spelling::nearest_within;
 use portcullis_model::{Alpn, TlsOptions, TlsVersion};
 
 use crate::engine::Capabilities;
@@ -92,6 +93,9 @@ fn read(
                 }
                 _ => {}
             },
+            None if is_misspelt(key) => {
+                reading.fault(key, format!("the prefix is misspelt (value {value:?})"));
+            }
             None if key.contains('/') => foreign.push(Arc::clone(key)),
             None => reading.fault(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
@@ -102,6 +106,18 @@ fn read(
     } else {
         Err(reading.faults)
     }
+}
+
+/// Whether a key sets the lowest TLS version, or was meant to.
+pub(crate) fn is_floor(key: &str) -> bool {
+    let name = key.rsplit('/').next().unwrap_or(key);
+    nearest_within(4, name, ["minimumVersion"].into_iter()).is_some()
+}
+
+/// Whether a key's prefix is nearly one of ours. Taking it for another implementation's could drop a TLS floor.
+fn is_misspelt(key: &str) -> bool {
+    let prefix = key.split_inclusive('/').next().filter(|prefix| prefix.ends_with('/'));
+    prefix.is_some_and(|prefix| nearest_within(2, prefix, PREFIXES.into_iter()).is_some())
 }
 
 fn items(value: &str) -> Vec<&str> {

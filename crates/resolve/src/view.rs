@@ -40,10 +40,10 @@ pub(crate) enum Input {
 }
 
 impl Input {
-    /// A refusal by an engine counts as a change of its object: every route asks for one, and hardly any has one.
+    /// A refusal counts as a change of its object: every route asks for one, and hardly any has one.
     pub(crate) fn of_report(report: ReportKey) -> Input {
         match report {
-            ReportKey::EngineRefused(object) => Input::Object(object),
+            ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
             other => Input::Report(other),
         }
     }
@@ -84,9 +84,16 @@ impl<'a> View<'a> {
         self.memo.get(self, query)
     }
 
+    /// An object; of a rejected route or ListenerSet the part that is salvaged, which has no backends or routes.
     pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
         self.memo.note_input(Input::Object(key.clone()));
-        self.store.get(key)
+        self.store.get(key).or_else(|| self.store.salvaged(key).filter(|_| !key.kind.is_policy()))
+    }
+
+    /// The part of a rejected object that says which traffic it covers.
+    pub(crate) fn salvaged(&self, key: &ObjectKey) -> Option<&'a Object> {
+        self.memo.note_input(Input::Object(key.clone()));
+        self.store.salvaged(key)
     }
 
     readers! {
@@ -107,10 +114,22 @@ impl<'a> View<'a> {
         namespace: Namespace;
     }
 
-    /// Why an object of the cluster is none of the store's.
+    /// Why admission rejects the newest version of an object.
     pub(crate) fn refusal(&self, key: &ObjectKey) -> Option<&'a Refusal> {
-        self.memo.note_input(Input::Report(ReportKey::Refused(key.clone())));
+        self.memo.note_input(Input::Object(key.clone()));
         self.store.refused(key)
+    }
+
+    /// Why [`View::object`] gives only what is salvaged of an object.
+    pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a Refusal> {
+        self.salvaged(key).filter(|_| self.store.get(key).is_none()).and_then(|_| self.store.refused(key))
+    }
+
+    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    pub(crate) fn last_good_parameters(&self, class: &Arc<str>) -> Option<&'a Arc<EnvoyProxy>> {
+        let class = ObjectKey::new(Kind::GatewayClass, "", Arc::clone(class));
+        self.memo.note_input(Input::Report(ReportKey::LastGoodParameters(class.clone())));
+        self.store.last_good_parameters(&class)
     }
 
     fn bucket(&self, bucket: Bucket) -> Vec<ObjectKey> {
@@ -122,6 +141,17 @@ impl<'a> View<'a> {
     /// Every object of a kind.
     pub(crate) fn all(&self, kind: Kind) -> Vec<ObjectKey> {
         self.bucket(Bucket::all(kind))
+    }
+
+    /// Whether there is an object of a kind.
+    pub(crate) fn has_any(&self, kind: Kind) -> bool {
+        self.memo.note_input(Input::Bucket(Bucket::all(kind)));
+        self.store.count(&Bucket::all(kind)) > 0
+    }
+
+    /// The policies of a kind that select objects of the kind `target` by label.
+    pub(crate) fn selecting(&self, kind: Kind, target: Kind) -> Vec<ObjectKey> {
+        self.bucket(Bucket::selecting(kind, target))
     }
 
     /// The objects of a kind that attach to an object.

@@ -32,6 +32,8 @@ pub enum By {
     Reference(ObjectKey),
     /// Routes with a regular expression that may have a counted repetition: it contains a `{`.
     Repetitions,
+    /// Policies whose `targetSelectors` select objects of this kind.
+    Selecting(Kind),
 }
 
 impl Bucket {
@@ -58,6 +60,11 @@ impl Bucket {
     /// The objects of a kind that refer to `target` other than as their parent.
     pub fn referring(kind: Kind, target: ObjectKey) -> Self {
         Self { kind, by: By::Reference(target) }
+    }
+
+    /// The policies of a kind that select objects of the kind `target` by label.
+    pub fn selecting(kind: Kind, target: Kind) -> Self {
+        Self { kind, by: By::Selecting(target) }
     }
 
     /// The EndpointSlices of a Service.

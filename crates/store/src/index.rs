@@ -1,9 +1,10 @@
 //! The buckets and who is in them.
 
 use crate::bucket::{Bucket, By};
-use crate::{Report, each_regular_expression, references};
+use crate::{Refusal, each_regular_expression, references};
 use hashbrown::{HashMap, HashSet};
-use portcullis_api::{Object, ObjectKey};
+use portcullis_api::admission::salvage::salvage;
+use portcullis_api::{Kind, Object, ObjectKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -27,15 +28,9 @@ impl Index {
         self.members.get(bucket).map_or(0, BTreeSet::len)
     }
 
-    /// Moves an object to the buckets of its new version; gives those that it entered or left.
-    pub(crate) fn replace(
-        &mut self,
-        key: &ObjectKey,
-        old: Option<&Object>,
-        new: Option<&Object>,
-    ) -> Vec<Bucket> {
-        let before = old.map(|object| buckets(key, object)).unwrap_or_default();
-        let after = new.map(|object| buckets(key, object)).unwrap_or_default();
+    /// Moves an object to the buckets of its new versions; gives those that it entered or left.
+    pub(crate) fn replace(&mut self, key: &ObjectKey, old: Versions<'_>, new: Versions<'_>) -> Vec<Bucket> {
+        let (before, after) = (old.buckets(key), new.buckets(key));
         for bucket in before.difference(&after) {
             self.leave(bucket, key);
         }
@@ -43,24 +38,6 @@ impl Index {
             self.members.entry(bucket.clone()).or_default().insert(key.clone());
         }
         before.symmetric_difference(&after).cloned().collect()
-    }
-
-    /// Puts an object that is refused into the buckets where it is missed least of all; gives them.
-    pub(crate) fn enter_refused(&mut self, report: Option<&Report>) -> Vec<Bucket> {
-        let buckets = refused(report);
-        for (key, bucket) in &buckets {
-            self.members.entry(bucket.clone()).or_default().insert(key.clone());
-        }
-        buckets.into_iter().map(|(_, bucket)| bucket).collect()
-    }
-
-    /// Takes it out again; gives the buckets.
-    pub(crate) fn leave_refused(&mut self, report: Option<&Report>) -> Vec<Bucket> {
-        let buckets = refused(report);
-        for (key, bucket) in &buckets {
-            self.leave(bucket, key);
-        }
-        buckets.into_iter().map(|(_, bucket)| bucket).collect()
     }
 
     fn leave(&mut self, bucket: &Bucket, key: &ObjectKey) {
@@ -73,11 +50,37 @@ impl Index {
     }
 }
 
-/// The buckets of an object that is refused: what guards others is found from them, that they are not left unguarded.
-fn refused(report: Option<&Report>) -> Vec<(ObjectKey, Bucket)> {
-    let Some(Report::Refused(key, refusal)) = report else { return Vec::new() };
-    let targets = refusal.targets(key).into_iter();
-    targets.map(|(target, _)| (key.clone(), Bucket::attached(key.kind, target))).collect()
+/// What is known under one key.
+#[derive(Clone, Copy)]
+pub(crate) struct Versions<'a> {
+    pub(crate) admitted: Option<&'a Object>,
+    pub(crate) rejected: Option<&'a Rejected>,
+}
+
+/// What can be read of a rejected object. It is indexed too, so that what it covers is not left unprotected.
+#[derive(Clone, Debug)]
+pub(crate) struct Rejected {
+    pub(crate) salvaged: Option<Object>,
+    targets: Vec<ObjectKey>,
+}
+
+impl Rejected {
+    pub(crate) fn read(key: &ObjectKey, refusal: &Refusal) -> Self {
+        let targets = if key.kind == Kind::BackendTlsPolicy { refusal.targets(key) } else { Vec::new() };
+        let targets = targets.into_iter().map(|(target, _)| target).collect();
+        Self { salvaged: salvage(key, &refusal.written), targets }
+    }
+}
+
+impl Versions<'_> {
+    fn buckets(self, key: &ObjectKey) -> HashSet<Bucket, foldhash::fast::RandomState> {
+        let mut all = self.admitted.map(|object| buckets(key, object)).unwrap_or_default();
+        if let Some(Rejected { salvaged, targets }) = self.rejected {
+            all.extend(salvaged.iter().flat_map(|object| buckets(key, object)));
+            all.extend(targets.iter().map(|target| Bucket::attached(key.kind, target.clone())));
+        }
+        all
+    }
 }
 
 /// Every bucket that an object belongs to.
@@ -89,6 +92,10 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
     }
     if let Object::Gateway(gateway) = object {
         buckets.insert(Bucket::gateways_of(gateway.spec.gateway_class_name.as_str()));
+    }
+    for selector in object.policy().into_iter().flat_map(|policy| &policy.target_selectors) {
+        let target = kind.meant_target(selector.group.as_str(), selector.kind.as_str());
+        buckets.extend(target.map(|target| Bucket::selecting(kind, target)));
     }
     references::parents(object, &key.namespace, &mut |parent| {
         buckets.insert(Bucket::attached(kind, parent));

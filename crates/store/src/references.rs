@@ -49,7 +49,7 @@ references!(
     portcullis_api::http_route::HttpBackendRef,
     portcullis_api::grpc_route::GrpcBackendRef
 );
-references!(local LocalObjectRef, PolicyTargetRef);
+references!(local LocalObjectRef);
 
 fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey> {
     Some(ObjectKey::new(Kind::of(group, kind)?, namespace, name))
@@ -65,6 +65,15 @@ impl Targets<'_> {
     fn note(&mut self, reference: &impl Reference) {
         if let Some(target) = reference.target(self.home) {
             (self.note)(target);
+        }
+    }
+
+    /// A policy is found from what it was meant for, also if the target's kind or group is misspelt.
+    fn of_policy<'r>(&mut self, policy: Kind, references: impl IntoIterator<Item = &'r PolicyTargetRef>) {
+        for reference in references {
+            if let Some(kind) = policy.meant_target(reference.group.as_str(), reference.kind.as_str()) {
+                (self.note)(ObjectKey::new(kind, self.home, reference.name.as_str()));
+            }
         }
     }
 
@@ -87,14 +96,17 @@ pub(crate) fn parents(object: &Object, home: &str, note: &mut dyn FnMut(ObjectKe
     let mut targets = Targets { home, note };
     match object {
         Object::ListenerSet(set) => targets.note(&set.spec.parent_ref),
-        Object::BackendTlsPolicy(policy) => targets.all(&policy.spec.target_refs),
+        Object::BackendTlsPolicy(policy) => targets.of_policy(object.kind(), &policy.spec.target_refs),
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();
             if let Some(service) = labels.and_then(|labels| labels.get(SERVICE_NAME)) {
                 (targets.note)(ObjectKey::new(Kind::Service, home, service.as_str()));
             }
         }
-        route => targets.all(route.route_parents().into_iter().flatten()),
+        other => match other.policy() {
+            Some(policy) => targets.of_policy(other.kind(), policy.references()),
+            None => targets.all(other.route_parents().into_iter().flatten()),
+        },
     }
 }
 

@@ -1,5 +1,7 @@
 //! What engines say back, so that statuses tell what is served and not what was hoped.
 
+use portcullis_api::admission::salvage::salvage_targets;
+use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::kind::GATEWAY_API;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
 use serde_json::Value;
@@ -42,12 +44,14 @@ pub enum Report {
     /// The entries of a policy's `status.ancestors`, by whomever they are: the list has an end, and what finds no room
     /// in it is not in effect. Without this report there are none.
     Ancestors(ObjectKey, Arc<[AncestorEntry]>),
-    /// A cluster holds an object that admission refuses: it was stored under an older or looser CRD. The store has
-    /// no object of this key then.
+    /// Admission rejects an object: a file has it, or a cluster stored it under an older or looser CRD. The store has
+    /// no object of this key then, except the last good version of a policy from files.
     Refused(ObjectKey, Arc<Refusal>),
+    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    LastGoodParameters(ObjectKey, Arc<EnvoyProxy>),
 }
 
-/// Why an object that a cluster holds is not read.
+/// Why admission rejects an object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Refusal {
     /// What admission says; at least one of them is an error.
@@ -58,22 +62,12 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// What the object guards, if it is a policy, as far as that can be read: backends, and sections of theirs. `key`
+    /// What the object guards, if it is a policy, as far as that can be read: objects, and sections of theirs. `key`
     /// is its own.
     ///
     /// Source: `LocalPolicyTargetReferenceWithSectionName` field documentation.
     pub fn targets(&self, key: &ObjectKey) -> Vec<(ObjectKey, Option<Arc<str>>)> {
-        if key.kind != Kind::BackendTlsPolicy {
-            return Vec::new();
-        }
-        let written = self.written.pointer("/spec/targetRefs").and_then(Value::as_array);
-        let read = |target: &Value| {
-            let text = |field: &str| target.get(field).and_then(Value::as_str);
-            let kind = Kind::of(text("group").unwrap_or_default(), text("kind")?)?;
-            let target = ObjectKey::new(kind, &key.namespace, text("name")?);
-            Some((target, text("sectionName").map(Arc::from)))
-        };
-        written.into_iter().flatten().filter_map(read).collect()
+        salvage_targets(key, &self.written)
     }
 }
 
@@ -108,6 +102,8 @@ pub enum ReportKey {
     Ancestors(ObjectKey),
     /// That an object is refused.
     Refused(ObjectKey),
+    /// The last good parameters of a GatewayClass.
+    LastGoodParameters(ObjectKey),
 }
 
 /// An entry of `status.ancestors`: a controller has said how a policy fares at something.
@@ -214,6 +210,7 @@ impl Report {
             Self::BundleVersions(_) => ReportKey::BundleVersions,
             Self::Ancestors(policy, _) => ReportKey::Ancestors(policy.clone()),
             Self::Refused(object, _) => ReportKey::Refused(object.clone()),
+            Self::LastGoodParameters(class, _) => ReportKey::LastGoodParameters(class.clone()),
         }
     }
 }

@@ -1,13 +1,14 @@
 //! [`Store`].
 
 use crate::bucket::By;
-use crate::index::Index;
+use crate::index::{Index, Rejected, Versions};
 use crate::{
     AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, PublishedAddress, Refusal, Report,
     ReportKey,
 };
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::{Kind, Object, ObjectKey};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,6 +21,8 @@ type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 pub struct Store {
     objects: Map<ObjectKey, Object>,
     reports: Map<ReportKey, Report>,
+    /// What can be read of each object that is reported as refused.
+    rejected: Map<ObjectKey, Rejected>,
     index: Index,
 }
 
@@ -53,7 +56,7 @@ impl Store {
         self.index.members(bucket).filter_map(|key| self.objects.get(key))
     }
 
-    /// The keys in a bucket, by namespace, then name.
+    /// The keys in a bucket, by namespace, then name; those of rejected objects included, see [`Store::salvaged`].
     pub fn keys<'a>(&'a self, bucket: &Bucket) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
         self.index.members(bucket)
     }
@@ -187,7 +190,7 @@ impl Store {
         }
     }
 
-    /// Why an object of a cluster is not among the objects here; `None` where nothing was refused.
+    /// Why admission rejects the newest version of an object; `None` where nothing was refused.
     pub fn refused(&self, object: &ObjectKey) -> Option<&Refusal> {
         match self.report(&ReportKey::Refused(object.clone())) {
             Some(Report::Refused(_, refusal)) => Some(refusal),
@@ -195,12 +198,22 @@ impl Store {
         }
     }
 
+    /// The part of a rejected object that says which traffic it covers. That traffic is to be refused.
+    pub fn salvaged(&self, key: &ObjectKey) -> Option<&Object> {
+        self.rejected.get(key)?.salvaged.as_ref()
+    }
+
+    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    pub fn last_good_parameters(&self, class: &ObjectKey) -> Option<&Arc<EnvoyProxy>> {
+        match self.report(&ReportKey::LastGoodParameters(class.clone())) {
+            Some(Report::LastGoodParameters(_, proxy)) => Some(proxy),
+            _ => None,
+        }
+    }
+
     /// Every object that is refused, in no order.
     pub fn refusals(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.reports.keys().filter_map(|key| match key {
-            ReportKey::Refused(object) => Some(object),
-            _ => None,
-        })
+        self.rejected.keys()
     }
 
     fn replace(&mut self, key: ObjectKey, new: Option<Object>, before: &mut Before) {
@@ -223,11 +236,6 @@ impl Store {
 
     fn difference(&mut self, before: Before) -> ChangeSet {
         let mut set = ChangeSet::default();
-        let reports = before.reports.into_iter().filter(|(key, old)| self.reports.get(key) != old.as_ref());
-        let reports: Vec<_> = reports.collect();
-        for (_, old) in &reports {
-            set.buckets.extend(self.index.leave_refused(old.as_ref()));
-        }
         for (key, old) in before.objects {
             let new = self.objects.get(&key);
             let same = match (&old, new) {
@@ -235,20 +243,43 @@ impl Store {
                 (old, new) => old.is_none() && new.is_none(),
             };
             if !same {
-                for bucket in self.index.replace(&key, old.as_ref(), new) {
-                    // The first copy of a parent's key does for all its children.
-                    if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
-                        set.moved.insert((parent.clone(), key.clone()));
-                    }
-                }
+                let rejected = self.rejected.get(&key);
+                let (old, new) =
+                    (Versions { admitted: old.as_ref(), rejected }, Versions { admitted: new, rejected });
+                note_buckets(&mut set, &key, self.index.replace(&key, old, new));
                 set.objects.insert(key);
             }
         }
-        for (key, _) in reports {
-            set.buckets.extend(self.index.enter_refused(self.reports.get(&key)));
-            set.reports.insert(key);
+        for (key, old) in before.reports {
+            if self.reports.get(&key) != old.as_ref() {
+                if let ReportKey::Refused(object) = &key {
+                    note_buckets(&mut set, object, self.index_refusal(object));
+                }
+                set.reports.insert(key);
+            }
         }
         set
+    }
+
+    /// Follows a change of an object's refusal; gives the buckets that the object entered or left.
+    fn index_refusal(&mut self, key: &ObjectKey) -> Vec<Bucket> {
+        let old = match self.refused(key).map(|refusal| Rejected::read(key, refusal)) {
+            Some(new) => self.rejected.insert(key.clone(), new),
+            None => self.rejected.remove(key),
+        };
+        let admitted = self.objects.get(key);
+        let new = Versions { admitted, rejected: self.rejected.get(key) };
+        self.index.replace(key, Versions { admitted, rejected: old.as_ref() }, new)
+    }
+}
+
+/// Notes that an object entered or left these buckets.
+fn note_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
+    for bucket in buckets {
+        // The first copy of a parent's key does for all its children.
+        if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
+            set.moved.insert((parent.clone(), key.clone()));
+        }
     }
 }
 

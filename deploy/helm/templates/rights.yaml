@@ -22,7 +22,14 @@ rules:
     resources: [referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.envoyproxy.io]
-    resources: [backends, envoyproxies]
+    resources:
+      - backends
+      - backendtrafficpolicies
+      - clienttrafficpolicies
+      - envoyextensionpolicies
+      - envoypatchpolicies
+      - envoyproxies
+      - securitypolicies
     verbs: [get, list, watch]
   # Of Secrets and ConfigMaps only those are read that something refers to; of the others, that they have changed.
   - apiGroups: [""]
@@ -56,7 +63,13 @@ rules:
       - udproutes/status
     verbs: [update]
   - apiGroups: [gateway.envoyproxy.io]
-    resources: [envoyproxies/status]
+    resources:
+      - backendtrafficpolicies/status
+      - clienttrafficpolicies/status
+      - envoyextensionpolicies/status
+      - envoypatchpolicies/status
+      - envoyproxies/status
+      - securitypolicies/status
     verbs: [update]
   # A Service for each Gateway, by which clients in the cluster reach it. Server-side apply needs create and patch.
   - apiGroups: [""]

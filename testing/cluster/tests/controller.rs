@@ -48,6 +48,8 @@ mod native_fleets;
 mod outages;
 #[path = "controller/pods_of_fleets.rs"]
 mod pods_of_fleets;
+#[path = "controller/policies.rs"]
+mod policies;
 #[path = "controller/quickstart.rs"]
 mod quickstart;
 #[path = "controller/quiet.rs"]

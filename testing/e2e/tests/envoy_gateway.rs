@@ -23,7 +23,7 @@ use portcullis_golang::ENVOY_GATEWAY;
 use serde_json::Value;
 
 use applied::Applied;
-use examples::{EXAMPLES, Example, SECURITY_POLICY};
+use examples::{EXAMPLES, Example};
 
 /// All of them: `check` finds nothing but what is known, Envoy accepts what `translate` shows, and `run --envoy` serves.
 #[test]
@@ -89,16 +89,6 @@ fn found(example: &Example, file: &Path) -> Vec<String> {
 fn served(example: &Example, applied: &Applied, file: &Path, envoy: &Path) -> Vec<String> {
     let offset = ports::free_offset(&applied.ports);
     let arguments = ["--echo", "--port-offset", &offset.to_string(), "--envoy", envoy.to_str().unwrap()];
-    if example.lacks.contains(&SECURITY_POLICY) {
-        let ended = program::output(["run", file.to_str().unwrap()].into_iter().chain(arguments));
-        assert_eq!(
-            ended.status.code(),
-            Some(1),
-            "{}: what is to be guarded is not served open",
-            example.file
-        );
-        return Vec::new();
-    }
     let _running = Portcullis::run(file, arguments);
     let wrong = example.asks.iter().filter_map(|ask| ask.wrong(offset));
     wrong.map(|wrong| format!("{}: {wrong}", example.file)).collect()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use portcullis_api::admission::rules::UNKNOWN_FIELD_IN_PROTECTION;
 use portcullis_api::{Admitted, Diagnostic, Object, Severity, admit, admit_stored, duration::Duration};
 use serde_json::Value;
 
@@ -28,8 +29,11 @@ pub fn assert_agreement(trials: &[Trial], verdicts: &[Verdict]) {
 /// What we say otherwise than the referee, each as `kind | particulars`.
 fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
     let admitted = admit_stored(object.clone());
-    let (errors, notes): (Vec<&Diagnostic>, Vec<&Diagnostic>) =
-        admitted.diagnostics.iter().partition(|diagnostic| diagnostic.is_error());
+    // An API server prunes every unknown field; that some are errors to us is compared as such a field.
+    let (errors, notes): (Vec<&Diagnostic>, Vec<&Diagnostic>) = admitted
+        .diagnostics
+        .iter()
+        .partition(|diagnostic| diagnostic.is_error() && diagnostic.rule != &UNKNOWN_FIELD_IN_PROTECTION);
     let mut found = Vec::new();
     if verdict.allowed != errors.is_empty() {
         found.push(format!("verdict {} | {:?} but {}", verdict.allowed, verdict.causes, listed(&errors)));
@@ -108,7 +112,7 @@ fn kind_of(cause: &Cause) -> String {
 }
 
 fn unknown_fields(notes: &[&Diagnostic], verdict: &Verdict) -> Option<String> {
-    let warnings = notes.iter().filter(|note| note.severity() == Severity::Warning);
+    let warnings = notes.iter().filter(|note| note.severity() >= Severity::Warning);
     let mut ours: Vec<String> = warnings.map(|note| canonical(&note.path.to_string())).collect();
     // What a value of the wrong type holds is unknown to the referee; to us only the value is wrong.
     let wrong_types = verdict.causes.iter().filter(|cause| cause.kind == "FieldValueTypeInvalid");

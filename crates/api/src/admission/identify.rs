@@ -3,8 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::rules::{
-    GUARD_WITHOUT_EFFECT, INGRESS_NOT_READ, KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND,
-    VERSION_NOT_SERVED,
+    INGRESS_NOT_READ, KIND_NOT_READ, KIND_WITHOUT_EFFECT, NO_KIND, NO_SUCH_KIND, VERSION_NOT_SERVED,
 };
 use crate::{
     diagnostic::{Diagnostic, Document},
@@ -76,7 +75,8 @@ fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
 /// A kind that is not read. An error where the Gateway API is meant, since an API server would not know the kind;
 /// worth a warning where it looks like a slip, or where its group is one of ours.
 fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
-    if let Some(diagnostic) = no_such_kind(api_version, group, kind) {
+    let misspelt = misspelt_policy(api_version, group, kind);
+    if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
         return Box::new(diagnostic);
     }
     if matches!((group, kind), ("networking.k8s.io" | "extensions", "Ingress")) {
@@ -91,8 +91,6 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
         |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {of_group} is not read"));
     Box::new(if let Some(name) = nearest(kind, names_in(group)) {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
-    } else if (group, kind) == (ENVOY_GATEWAY, "SecurityPolicy") {
-        found(&GUARD_WITHOUT_EFFECT)
     } else if kind == "XListenerSet" && OUR_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
             .with_hint(format!("since Gateway API v1.5 it is kind: ListenerSet in {GATEWAY_API}/v1"))
@@ -143,4 +141,17 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
         Some(hint) => diagnostic.with_hint(hint),
         None => diagnostic,
     })
+}
+
+/// One of Envoy Gateway's protecting policies with a typo in its kind or group: ignoring it would drop the protection.
+fn misspelt_policy(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
+    let name = nearest(kind, names_in(ENVOY_GATEWAY))?;
+    let meant = Kind::of(ENVOY_GATEWAY, name).filter(|meant| meant.can_protect())?;
+    let group = if group.is_empty() && api_version.contains('.') { api_version } else { group };
+    let is_slip = nearest_within(SLIP_OF_GROUP, group, std::iter::once(ENVOY_GATEWAY)).is_some();
+    let is_meant = is_slip || name == kind && (group.is_empty() || group == GATEWAY_API);
+    let field = if name == kind { "apiVersion" } else { "kind" };
+    let message = format!("there is no kind {kind} in {api_version}");
+    let hint = format!("did you mean {name} of {}?", meant.api_version());
+    is_meant.then(|| Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message).with_hint(hint))
 }

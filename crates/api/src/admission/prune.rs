@@ -2,9 +2,13 @@
 
 use serde_json::{Map, Value};
 
-use super::{Findings, rules::UNKNOWN_FIELD};
+use super::{
+    Findings,
+    protections::UnknownField,
+    rules::{UNKNOWN_FIELD, UNKNOWN_FIELD_IN_PROTECTION},
+};
 use crate::{
-    diagnostic::Diagnostic,
+    diagnostic::{Diagnostic, Rule},
     field_path::Step,
     schema::{Field, Schema, Shape},
     spelling::nearest,
@@ -29,7 +33,7 @@ const METADATA: [&str; 15] = [
     "uid",
 ];
 
-/// Removes unknown fields, with a warning each.
+/// Removes unknown fields, with a diagnostic each.
 pub(super) fn prune(schema: &Schema, value: &mut Value, findings: &mut Findings) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {
@@ -60,7 +64,7 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, findings: &mut Findings)
     }
 }
 
-/// Removes the fields that are not among `names`, with a warning each.
+/// Removes the fields that are not among `names`, with a diagnostic each.
 pub(super) fn remove_unknown(
     names: &[&'static str],
     values: &mut Map<String, Value>,
@@ -69,16 +73,23 @@ pub(super) fn remove_unknown(
     let unknown: Vec<String> =
         values.keys().filter(|name| !names.contains(&name.as_str())).cloned().collect();
     for name in unknown {
-        values.remove(&name);
-        report_unknown(&name, names.iter().copied(), findings);
+        let value = values.remove(&name).unwrap_or_default();
+        let meant = nearest(&name, names.iter().copied());
+        let field = UnknownField { parent: &findings.path, name: &name, meant, value: &value };
+        let is_error = field.could_hide_protection(findings.in_protecting_policy);
+        report(if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD }, &name, meant, findings);
     }
 }
 
 /// Warns of one unknown field.
 pub(super) fn report_unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>, findings: &mut Findings) {
+    report(&UNKNOWN_FIELD, name, nearest(name, known), findings);
+}
+
+fn report(rule: &'static Rule, name: &str, meant: Option<&str>, findings: &mut Findings) {
     let path = findings.path.field(name);
-    let diagnostic = Diagnostic::new(&UNKNOWN_FIELD, path, format!("unknown field {name}"));
-    findings.push(match nearest(name, known) {
+    let diagnostic = Diagnostic::new(rule, path, format!("unknown field {name}"));
+    findings.push(match meant {
         Some(meant) => diagnostic.with_hint(format!("did you mean {meant}?")),
         None => diagnostic,
     });

@@ -83,9 +83,9 @@ rules! {
     /// Of several fields at least one must be there.
     REQUIRED_TOGETHER = "PC0251" Error: "one of several fields must be there",
         "add one of the fields that the message names";
-    /// A policy that is there to keep somebody out, and is not read.
-    GUARD_WITHOUT_EFFECT = "PC0253" Error: "a policy that guards has no effect: what it names would be open to all",
-        "guard by an ExternalAuth filter or the Gateway's spec.tls.frontend instead, and remove the policy";
+    /// An unknown field inside a filter, a `tls` block or a protecting policy, or a misspelling of such a field.
+    UNKNOWN_FIELD_IN_PROTECTION = "PC0254" Error: "an unknown field that could hide a protection",
+        "correct the field's name or indentation, or remove it";
     /// A kind that the Gateway API does not have, or one of its kinds under another group.
     NO_SUCH_KIND = "PC0247" Error: "a kind that does not exist",
         "correct apiVersion and kind, or remove the object";

@@ -222,8 +222,10 @@ fn what_is_not_read_is_told_from_what_is_misspelt() {
         assert!(unread(group, "Gateway").starts_with("PC0201 "), "{group}");
     }
     assert!(unread("gateway.networking.x-k8s.io/v1alpha1", "XMesh").starts_with("PC0202 "));
-    assert!(unread("gateway.envoyproxy.io/v1alpha1", "BackendTrafficPolicy").starts_with("PC0202 "));
-    assert!(unread("gateway.envoyproxy.io/v1alpha1", "SecurityPolicy").starts_with("PC0253 "));
+    assert!(unread("gateway.envoyproxy.io/v1alpha1", "HTTPRouteFilter").starts_with("PC0202 "));
+    assert!(unread("gateway.envoyproxy.io/v1alpha1", "SecurityPolcy").starts_with("PC0247 kind"));
+    assert!(unread("gateway.envoy-proxy.io/v1alpha1", "SecurityPolicy").starts_with("PC0247 apiVersion"));
+    assert!(unread("nsx.vmware.com/v1alpha1", "SecurityPolicy").starts_with("PC0201 "));
     assert_eq!(findings(json!({"kind": "Gateway"})), ["PC0200 apiVersion"]);
     assert_eq!(findings(json!(["Gateway"])), ["PC0200 apiVersion"]);
 }

@@ -26,7 +26,7 @@ use crate::{
 /// A version of a kind of ours.
 #[derive(Debug)]
 pub(crate) struct Served {
-    kind: Kind,
+    pub(crate) kind: Kind,
     version: &'static str,
     pub(crate) schema: Schema,
     /// The schema that also admits the shapes of earlier releases, where there are any.
@@ -52,8 +52,8 @@ pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static Served> {
     SERVED.iter().find(|served| served.kind == kind && served.version == version)
 }
 
-fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
-    fn of_type<T: Described + Into<Object>>(kind: Kind, version: &'static str) -> Served {
+impl Served {
+    pub(crate) fn of<T: Described + Into<Object>>(kind: Kind, version: &'static str) -> Served {
         let mut schema = T::schema();
         if version == "v1alpha2" {
             relax_to_v1alpha2(&mut schema);
@@ -61,19 +61,28 @@ fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
         let relaxed = earlier_releases::relaxed(kind, &schema);
         Served { kind, version, schema, relaxed, read: |value| T::read(value).map(Into::into) }
     }
+}
+
+fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
     let of_type = match kind {
-        Kind::GatewayClass => of_type::<GatewayClass>,
-        Kind::Gateway => of_type::<Gateway>,
-        Kind::ListenerSet => of_type::<ListenerSet>,
-        Kind::HttpRoute => of_type::<HttpRoute>,
-        Kind::GrpcRoute => of_type::<GrpcRoute>,
-        Kind::TlsRoute => of_type::<TlsRoute>,
-        Kind::TcpRoute => of_type::<TcpRoute>,
-        Kind::UdpRoute => of_type::<UdpRoute>,
-        Kind::ReferenceGrant => of_type::<ReferenceGrant>,
-        Kind::BackendTlsPolicy => of_type::<BackendTlsPolicy>,
-        Kind::Backend => of_type::<Backend>,
-        Kind::EnvoyProxy => of_type::<EnvoyProxy>,
+        Kind::GatewayClass => Served::of::<GatewayClass>,
+        Kind::Gateway => Served::of::<Gateway>,
+        Kind::ListenerSet => Served::of::<ListenerSet>,
+        Kind::HttpRoute => Served::of::<HttpRoute>,
+        Kind::GrpcRoute => Served::of::<GrpcRoute>,
+        Kind::TlsRoute => Served::of::<TlsRoute>,
+        Kind::TcpRoute => Served::of::<TcpRoute>,
+        Kind::UdpRoute => Served::of::<UdpRoute>,
+        Kind::ReferenceGrant => Served::of::<ReferenceGrant>,
+        Kind::BackendTlsPolicy => Served::of::<BackendTlsPolicy>,
+        Kind::Backend => Served::of::<Backend>,
+        Kind::EnvoyProxy => Served::of::<EnvoyProxy>,
+        // Only a part of their CRDs is described: see `admission::policies`.
+        Kind::SecurityPolicy
+        | Kind::ClientTrafficPolicy
+        | Kind::BackendTrafficPolicy
+        | Kind::EnvoyExtensionPolicy
+        | Kind::EnvoyPatchPolicy => return None,
         Kind::Service
         | Kind::EndpointSlice
         | Kind::Secret

@@ -141,7 +141,7 @@ impl Mirror {
     }
 
     fn see(&mut self, key: &ObjectKey, held: Option<Held>) {
-        if matches!(key.kind, Kind::BackendTlsPolicy | Kind::EnvoyProxy) {
+        if key.kind.is_policy() || key.kind == Kind::EnvoyProxy {
             self.tell_ancestors(key, held.as_ref());
         }
         if has_status_of_ours(key.kind) {

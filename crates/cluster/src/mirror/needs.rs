@@ -131,6 +131,7 @@ impl Mirror {
         } else {
             self.read(need.clone());
         }
+        self.await_held_policies(need, &done);
         self.release(need, done);
     }
 

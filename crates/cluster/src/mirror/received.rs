@@ -39,6 +39,8 @@ impl Received {
         let print = raw.print;
         let content = content(&key, version, raw.written);
         let targets = match &content {
+            // A policy that closes its targets does not wait for them: they must not be served first.
+            Content::Admitted(_) if key.kind.is_envoy_gateway_policy() => Arc::default(),
             Content::Admitted(object) if is_held(key.kind) => targets(&key, object),
             _ => Arc::default(),
         };

@@ -131,12 +131,38 @@ impl Mirror {
                 self.need_within(Kind::ReferenceGrant, &target.namespace, &mut needs);
             }
         }
+        if self.stage == Stage::Synced && !self.known.contains_key(&received.key) {
+            // A policy that was created first may come later, by another watch.
+            let key = &received.key;
+            let protects = |kind: &&Kind| {
+                kind.is_envoy_gateway_policy()
+                    && kind.can_protect()
+                    && kind.target_kinds().contains(&key.kind)
+            };
+            for kind in Kind::ALL.iter().filter(protects) {
+                self.need_within(*kind, &key.namespace, &mut needs);
+            }
+        }
         needs
     }
 
     fn need_within(&self, kind: Kind, namespace: &Arc<str>, needs: &mut HashSet<Need>) {
         if self.watched_kind(kind).is_some() {
             needs.insert(Need::Within(kind, Arc::clone(namespace)));
+        }
+    }
+
+    /// Has those that waited for a namespace's policies wait for the ones that are held back themselves.
+    pub(super) fn await_held_policies(&mut self, need: &Need, keys: &[ObjectKey]) {
+        let Need::Within(Kind::BackendTlsPolicy, namespace) = need else { return };
+        let is_policy = |key: &&ObjectKey| key.kind == Kind::BackendTlsPolicy && key.namespace == *namespace;
+        let held: Vec<Need> = self.waiting.keys().filter(is_policy).cloned().map(Need::Object).collect();
+        for key in keys.iter().filter(|key| !key.kind.is_policy()) {
+            for policy in &held {
+                if self.waiting.get_mut(key).is_some_and(|waiting| waiting.needs.insert(policy.clone())) {
+                    self.wait_for(policy, key);
+                }
+            }
         }
     }
 

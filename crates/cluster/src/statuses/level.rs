@@ -35,10 +35,21 @@ impl Level {
             ],
             Self::Object(Kind::Backend) => &["Accepted"],
             Self::Object(_) => &["Accepted", "Programmed", "portcullis.dev/Refused"],
-            Self::Listener => {
-                &["Accepted", "Programmed", "ResolvedRefs", "Conflicted", "OverlappingTLSConfig"]
-            }
-            Self::Parent => &["Accepted", "ResolvedRefs", "PartiallyInvalid", "portcullis.dev/Refused"],
+            Self::Listener => &[
+                "Accepted",
+                "Programmed",
+                "ResolvedRefs",
+                "Conflicted",
+                "OverlappingTLSConfig",
+                "portcullis.dev/PolicyNotApplied",
+            ],
+            Self::Parent => &[
+                "Accepted",
+                "ResolvedRefs",
+                "PartiallyInvalid",
+                "portcullis.dev/PolicyNotApplied",
+                "portcullis.dev/Refused",
+            ],
             Self::Ancestor => &["Accepted", "ResolvedRefs"],
             Self::User => &["Accepted", "Warning"],
         }

@@ -153,3 +153,42 @@ async fn a_service_goes_no_earlier_than_the_route_turns_from_it() {
     watcher.until(|watcher| !watcher.has(&key(Kind::Service, "b"))).await;
     assert_eq!(begin.elapsed().as_millis(), 500);
 }
+
+/// Otherwise the route would be served unprotected until the late watch catches up.
+#[tokio::test(start_paused = true)]
+async fn a_new_route_comes_no_earlier_than_a_policy_that_was_created_before_it() {
+    let fake = Fake::new();
+    fake.serve("gateway.envoyproxy.io", "securitypolicies", &["v1alpha1"]);
+    fake.put(namespace("default"));
+    fake.put(class());
+    fake.put(gateway("web", 80, &[]));
+    let mut watcher = Watcher::synced(&fake).await;
+    fake.state().mute.insert("securitypolicies".to_owned());
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "r"});
+    fake.put(json!({"apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "SecurityPolicy",
+        "metadata": {"name": "p", "namespace": "default"}, "spec": {"targetRefs": [target]}}));
+    fake.put(route("r", "a"));
+    watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "r"))).await;
+    assert_eq!(watcher.changes, ["SecurityPolicy/default/p", "HTTPRoute/default/r"]);
+}
+
+/// The policy waits for its CA; meanwhile the route would reach the new Service in plaintext.
+#[tokio::test(start_paused = true)]
+async fn a_route_comes_no_earlier_than_the_tls_policy_of_its_new_service() {
+    let fake = Fake::new();
+    fake.serve("gateway.networking.k8s.io", "backendtlspolicies", &["v1"]);
+    fake.put(namespace("default"));
+    fake.put(class());
+    fake.put(gateway("web", 80, &[]));
+    let mut watcher = Watcher::synced(&fake).await;
+    fake.state().mute.extend(["services", "backendtlspolicies"].map(str::to_owned));
+    let authorities = json!([{"group": "", "kind": "ConfigMap", "name": "ca"}]);
+    fake.put(json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "BackendTLSPolicy",
+        "metadata": {"name": "p", "namespace": "default"},
+        "spec": {"targetRefs": [{"group": "", "kind": "Service", "name": "a"}],
+            "validation": {"hostname": "a.test", "caCertificateRefs": authorities}}}));
+    fake.put(service("a"));
+    fake.put(route("r", "a"));
+    watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "r"))).await;
+    assert_eq!(watcher.changes, ["Service/default/a", "BackendTLSPolicy/default/p", "HTTPRoute/default/r"]);
+}

@@ -13,12 +13,14 @@ use crate::routes::ServedRoute;
 use crate::tally::{Tally, Total};
 use crate::view::View;
 
-/// The accepted routes of a listener, each sort in the order of their names.
+/// The routes of a listener, each sort in the order of their names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Attached {
     pub(crate) http: SharedList<Route>,
     pub(crate) grpc: SharedList<Route>,
     below: SharedMap<Origin, ServedRoute>,
+    /// Those that are not accepted, and only refuse their traffic.
+    invalid: SharedMap<Origin, ()>,
 }
 
 impl Attached {
@@ -44,7 +46,7 @@ impl Attached {
     }
 }
 
-/// The accepted routes of a Gateway's or ListenerSet's own listeners, by the names of these.
+/// The routes of a Gateway's or ListenerSet's own listeners, by the names of these.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutesOf {
     parent: ObjectKey,
@@ -77,14 +79,19 @@ impl Tally for RoutesOf {
                 continue;
             };
             for name in reach.listeners(&self.parent).filter(|name| has || !stays(*name)) {
-                sum.entry(Arc::clone(name)).or_default().set(route, has);
+                let attached = sum.entry(Arc::clone(name)).or_default();
+                attached.set(route, has);
+                let is_invalid = has && !reach.is_accepted();
+                if is_invalid || !attached.invalid.is_empty() {
+                    attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));
+                }
             }
         }
         sum.retain(|_, attached| attached.len() > 0);
     }
 }
 
-/// The accepted routes of one listener, whether or not the listener itself is accepted.
+/// The routes of one listener, whether or not the listener itself is accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerRoutes {
     pub(crate) owner: ObjectKey,
@@ -103,7 +110,7 @@ impl Query for ListenerRoutes {
     }
 }
 
-/// How many routes [`ListenerRoutes`] has.
+/// How many accepted routes [`ListenerRoutes`] has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RouteCount {
     pub(crate) owner: ObjectKey,
@@ -114,6 +121,7 @@ impl Query for RouteCount {
     type Value = usize;
 
     fn compute(&self, view: &View<'_>) -> usize {
-        view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) }).len()
+        let routes = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
+        routes.len() - routes.invalid.len()
     }
 }

@@ -34,9 +34,20 @@ impl Query for ReachOf {
 }
 
 impl Reach {
-    /// The route, if it is accepted and a listener takes it.
+    /// Whether the route counts as attached where a listener takes it.
+    pub(super) fn is_accepted(&self) -> bool {
+        self.meaning.as_ref().as_ref().is_some_and(RouteMeaning::is_accepted)
+    }
+
+    /// The route, if a listener takes it. One that is invalid keeps its matches, or they would go to a broader route.
     pub(crate) fn served(&self) -> Option<&ServedRoute> {
-        let meaning = self.meaning.as_ref().as_ref().filter(|meaning| meaning.refusal.is_none())?;
+        let meaning = self.meaning.as_ref().as_ref()?;
+        if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = &meaning.route
+            && route.rules.is_empty()
+            && !meaning.is_accepted()
+        {
+            return None;
+        }
         self.attachments.iter().any(|attachment| attachment.listeners.is_ok()).then_some(&meaning.route)
     }
 

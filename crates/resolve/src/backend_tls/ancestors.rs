@@ -53,8 +53,8 @@ fn is_attached(view: &View<'_>, owner: &ObjectKey) -> bool {
     owner.kind == Kind::Gateway || matches!(*view.get(&PlaceOf { set: owner.clone() }), Place::Attached(_))
 }
 
-/// A Gateway as an entry of `status.ancestors` names it.
-pub(super) fn reference(gateway: &ObjectKey) -> Option<ParentRef> {
+/// An object of the Gateway API as an entry of `status.ancestors` names it.
+pub(crate) fn reference(gateway: &ObjectKey) -> Option<ParentRef> {
     Some(ParentRef {
         group: Group::gateway_api(),
         kind: KindName::new(gateway.kind.as_str()).ok()?,

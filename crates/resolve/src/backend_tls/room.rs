@@ -6,16 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portcullis_api::status::ControllerName;
+use portcullis_api::status::{ControllerName, MAX_ANCESTORS};
 use portcullis_api::{Kind, ObjectKey};
 
 use super::ancestors::GatewaysTo;
-use super::targets::{targets, written_targets};
+use super::targets::all_targets;
 use crate::memo::{Dam, Query};
 use crate::view::View;
-
-/// How many entries `status.ancestors` admits.
-const MAX_ANCESTORS: usize = 16;
 
 /// The Gateways of ours that lead to what a policy targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -35,12 +32,7 @@ impl Query for Concerned {
     type Value = ConcernedGateways;
 
     fn compute(&self, view: &View<'_>) -> ConcernedGateways {
-        let backends: Vec<ObjectKey> = match view.backend_tls_policy(&self.policy) {
-            Some(policy) => targets(&self.policy, &policy).map(|target| target.backend).collect(),
-            None => view.refusal(&self.policy).map_or_else(Vec::new, |refusal| {
-                written_targets(&self.policy, refusal).map(|target| target.backend).collect()
-            }),
-        };
+        let backends = all_targets(view, &self.policy).into_iter().map(|target| target.backend);
         let mut gateways = BTreeSet::new();
         for backend in backends {
             gateways.extend(view.get(&GatewaysTo { backend }).iter().cloned());

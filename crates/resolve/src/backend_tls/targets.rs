@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use portcullis_api::backend_tls_policy::BackendTlsPolicy;
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_api::names::SectionName;
 use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::UpstreamTls;
-use portcullis_store::Refusal;
 
 use super::meaning::Meaning;
 use super::own::OwnTls;
@@ -57,33 +55,46 @@ impl Query for Claimants {
 
     fn compute(&self, view: &View<'_>) -> Vec<ObjectKey> {
         let keys = view.attached(Kind::BackendTlsPolicy, &self.target.backend);
-        let read = |key: &ObjectKey| match view.backend_tls_policy(key) {
-            Some(policy) => targets(key, &policy)
-                .any(|target| target == self.target)
-                .then(|| Seniority::of(key, &policy.metadata)),
-            None => {
-                let refusal = view.refusal(key)?;
-                let metadata = refusal.written.get("metadata").cloned().map(serde_json::from_value);
-                let metadata: ObjectMeta = metadata.and_then(Result::ok).unwrap_or_default();
-                written_targets(key, refusal)
-                    .any(|target| target == self.target)
-                    .then(|| Seniority::of(key, &metadata))
-            }
-        };
+        let read =
+            |key: &ObjectKey| all_targets(view, key).contains(&self.target).then(|| seniority(view, key));
         let mut claimants: Vec<Seniority> = keys.iter().filter_map(read).collect();
         claimants.sort();
         claimants.into_iter().map(|claimant| claimant.key).collect()
     }
 }
 
-/// What a policy targets.
-pub(super) fn targets(key: &ObjectKey, policy: &BackendTlsPolicy) -> impl Iterator<Item = Target> {
-    policy.spec.target_refs.iter().filter_map(|reference| Target::of(reference, &key.namespace))
+fn seniority(view: &View<'_>, policy: &ObjectKey) -> Seniority {
+    if let Some(admitted) = view.backend_tls_policy(policy) {
+        return Seniority::of(policy, &admitted.metadata);
+    }
+    let written = view.refusal(policy).and_then(|refusal| refusal.written.get("metadata"));
+    let metadata: Option<ObjectMeta> =
+        written.and_then(|written| serde_json::from_value(written.clone()).ok());
+    Seniority::of(policy, &metadata.unwrap_or_default())
 }
 
-/// What a policy that admission refuses targets, as far as that can be read.
-pub(super) fn written_targets(key: &ObjectKey, refusal: &Refusal) -> impl Iterator<Item = Target> {
-    refusal.targets(key).into_iter().filter_map(|(backend, section)| Target::within(backend, section))
+/// What a policy targets: its admitted version, and a rejected one as far as that can be read.
+pub(super) fn all_targets(view: &View<'_>, key: &ObjectKey) -> Vec<Target> {
+    let policy = view.backend_tls_policy(key);
+    let references = policy.iter().flat_map(|policy| &policy.spec.target_refs);
+    let rejected = view.refusal(key).map(|refusal| refusal.targets(key)).unwrap_or_default();
+    let rejected = rejected.into_iter().filter_map(|(backend, section)| Target::within(backend, section));
+    references.filter_map(|reference| Target::of(reference, &key.namespace)).chain(rejected).collect()
+}
+
+/// A policy that was meant for a backend and misses it: the target's kind or group is misspelt, or the backend has no
+/// port of that name. Ports that no policy governs get no traffic then, for any of them may have been meant.
+fn misdirected(view: &View<'_>, backend: &ObjectKey) -> Option<ObjectKey> {
+    let has_port = |name: &Arc<str>| {
+        let service = view.service(backend);
+        let ports = service.iter().filter_map(|service| service.spec.as_ref()?.ports.as_ref()).flatten();
+        ports.into_iter().any(|port| port.name.as_deref() == Some(&**name))
+    };
+    view.attached(Kind::BackendTlsPolicy, backend).into_iter().find(|policy| {
+        let mut targets = all_targets(view, policy);
+        targets.retain(|target| target.backend == *backend);
+        targets.is_empty() || !targets.iter().filter_map(|target| target.section.as_ref()).all(has_port)
+    })
 }
 
 /// How TLS is spoken to a backend's port, by the port's name; nothing if no policy governs it and it demands none itself,
@@ -104,7 +115,10 @@ impl Query for BackendTls {
             let backend = &self.backend;
             return Some(own.tls.clone().ok_or_else(|| cannot_be_spoken(backend)));
         }
-        let policy = governing(view, &self.backend, self.port.clone())?;
+        let Some(policy) = governing(view, &self.backend, self.port.clone()) else {
+            let policy = misdirected(view, &self.backend)?;
+            return Some(Err(format!("a target of {policy} names {} incorrectly", self.backend).into()));
+        };
         let meaning = view.get(&Meaning { policy: policy.clone() });
         Some(meaning.tls.clone().ok_or_else(|| cannot_be_spoken(&policy)))
     }

@@ -2,6 +2,8 @@
 
 use portcullis_api::gateway::Gateway;
 use portcullis_api::gateway_class::GatewayClass;
+use portcullis_api::kind::ENVOY_GATEWAY;
+use portcullis_api::spelling::nearest;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_store::PARAMETERS_NAMESPACE;
 
@@ -90,7 +92,10 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         finding: Some(Finding::new(cause, reference.path.clone(), message)),
     };
     if Kind::of(group, kind) != Some(Kind::EnvoyProxy) {
-        let cause = if reference.foreign { reference.ignored } else { reference.refused };
+        // A misspelt EnvoyProxy is not another controller's kind: ignoring it would drop its protections.
+        let is_misspelt =
+            group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
+        let cause = if reference.foreign && !is_misspelt { reference.ignored } else { reference.refused };
         return unusable(cause, format!("{kind} {name} is not a kind of parameters"));
     }
     let proxy = ObjectKey::new(Kind::EnvoyProxy, namespace, name);

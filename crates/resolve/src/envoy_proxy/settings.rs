@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use portcullis_api::ObjectKey;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily, MergeType};
 use portcullis_api::references::SecretObjectRef;
+use portcullis_api::{Object, ObjectKey};
 use portcullis_model::{AccessLog, ClusterKey, RouteOrder, Tuning};
 
 use super::parameters::of_gateway;
@@ -50,7 +50,12 @@ impl Query for Effective {
             let spec = view.envoy_proxy(&proxy)?.spec.clone();
             Some(Governing { proxy, below: None, spec })
         };
-        let of_class = read(class.parameters.as_ref());
+        let last_good = || {
+            let proxy = view.last_good_parameters(&class.name)?;
+            let key = Object::EnvoyProxy(Arc::clone(proxy)).key();
+            Some(Governing { proxy: key, below: None, spec: proxy.spec.clone() })
+        };
+        let of_class = if class.refused { last_good() } else { read(class.parameters.as_ref()) };
         let own = of_gateway(view, &self.gateway, &gateway, class.foreign).proxy;
         let own = read(own.as_ref().filter(|_| !class.merges));
         match (of_class, own) {

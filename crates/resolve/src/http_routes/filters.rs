@@ -162,6 +162,12 @@ impl Filters {
     }
 }
 
+/// Whether a filter is a protection, or of a type that might be one.
+pub(super) fn may_protect(filter: &HttpFilter) -> bool {
+    use HttpFilterType::{ExtensionRef, ExternalAuth, Other};
+    matches!(filter.filter_type, ExternalAuth | ExtensionRef | Other(_))
+}
+
 /// Whether a filter replaces the prefix that the rule's match took.
 pub(super) fn replaces_prefix(filters: &[Filter]) -> bool {
     let replaces = |filter: &Filter| matches!(filter, Filter::Rewrite(one) if is_prefix(one.path.as_ref()));

@@ -13,8 +13,9 @@ use portcullis_model::{
     RuleId, Target, Timeouts, WeightedBackend,
 };
 
-use super::filters::{Filters, Of, replaces_prefix};
+use super::filters::{Filters, Of, may_protect, replaces_prefix};
 use super::matches;
+use super::widening::Widen;
 use crate::backends::{self, Refusal};
 use crate::causes::{
     RULE_BESIDE_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_VALUE, RULE_ZERO_WEIGHT,
@@ -23,18 +24,22 @@ use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
 use crate::pattern_budget::PatternCompiler;
+use crate::routes::Closed;
 use crate::view::View;
 
 /// A rule of an HTTPRoute or GRPCRoute.
 pub(crate) struct RuleOf<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
+    pub(crate) closed: Option<&'a Closed>,
 }
 
 #[derive(Default)]
 pub(crate) struct RuleMeaning {
     /// The rule in the model; nothing if no match of it can be understood.
     pub(crate) rule: Option<Arc<Rule>>,
+    /// Whether a filter or policy protects it, so that even its invalid matches take requests.
+    is_protected: bool,
     /// What makes the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// References that do not resolve.
@@ -51,14 +56,24 @@ impl RuleOf<'_> {
         if self.route.kind == Kind::GrpcRoute {
             let Some(route) = view.grpc_route(self.route) else { return meaning };
             let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
+            let as_http = grpc_routes::as_http(rule);
+            meaning.is_protected = self.is_protected(&as_http);
             let matches =
                 meaning.read_matches(&rule.matches, &path, patterns, any_call, grpc_routes::read_match);
-            return self.mean(view, &grpc_routes::as_http(rule), matches, meaning);
+            return self.mean(view, &as_http, matches, meaning);
         }
         let Some(route) = view.http_route(self.route) else { return meaning };
         let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
+        meaning.is_protected = self.is_protected(rule);
         let matches = meaning.read_matches(&rule.matches, &path, patterns, any_request, matches::read);
         self.mean(view, rule, matches, meaning)
+    }
+
+    fn is_protected(&self, rule: &HttpRouteRule) -> bool {
+        let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+        let mut policies = self.closed.iter().flat_map(|closed| &closed.policies);
+        rule.filters.iter().chain(of_backends).any(may_protect)
+            || policies.any(|closure| closure.covers(rule.name.as_ref()))
     }
 
     /// What a rule means that has these matches.
@@ -70,7 +85,7 @@ impl RuleOf<'_> {
         mut meaning: RuleMeaning,
     ) -> RuleMeaning {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let filters = Filters::read((view, self.route), &rule.filters, Of::Rule, &path.field("filters"));
+        let mut filters = Filters::read((view, self.route), &rule.filters, Of::Rule, &path.field("filters"));
         meaning.invalid.extend_from_slice(&filters.invalid);
         let reader = BackendReader { view, route: self.route, path: path.field("backendRefs") };
         let backends = reader.read(&rule.backend_refs, &mut meaning);
@@ -81,7 +96,13 @@ impl RuleOf<'_> {
             let message = "ReplacePrefixMatch needs matches of type PathPrefix";
             meaning.invalid.push(Finding::new(&RULE_VALUE, path.clone(), message));
         }
-        let action = meaning.action(&filters, backends);
+        let action = match self.closed.and_then(|closed| closed.failure(rule.name.as_ref())) {
+            Some(failure) => {
+                filters.filters.clear();
+                Action::Fail(failure)
+            }
+            None => meaning.action(&filters, backends),
+        };
         meaning.unresolved.extend(filters.unresolved);
         let unasked = filters.unasked.into_iter().map(|(finding, _)| finding);
         filters.dropped.into_iter().chain(unasked).for_each(|finding| meaning.refused(finding));
@@ -103,7 +124,7 @@ impl RuleOf<'_> {
 
 impl RuleMeaning {
     /// The matches that can be understood; a rule without any has the one that takes everything.
-    fn read_matches<M>(
+    fn read_matches<M: Widen>(
         &mut self,
         source: &[M],
         path: &FieldPath,
@@ -118,7 +139,13 @@ impl RuleMeaning {
         for (index, source) in source.iter().enumerate() {
             match read(source, &path.field("matches").index(index), &patterns) {
                 Ok(read) => matches.push(read),
-                Err(faults) => self.invalid.extend(faults),
+                Err(faults) => {
+                    self.invalid.extend(faults);
+                    if self.is_protected {
+                        let widened = source.widened(&|part| read(part, path, &patterns).is_ok());
+                        matches.extend(read(&widened, path, &patterns).ok());
+                    }
+                }
             }
         }
         self.invalid.extend(patterns.findings(path));

@@ -22,8 +22,9 @@ pub(crate) enum Decision {
     Accepted,
     /// Another listener stands in its way.
     Lost(Loss),
-    /// Nobody can be let in or served: no CA certificate for its clients can be used, so that every handshake fails, or
-    /// a filter cannot be run, so that every request does. It keeps its port and hostname.
+    /// Nobody can be let in or served: its TLS floor cannot be enforced or no CA certificate for its clients can be used,
+    /// so that every handshake fails, or a filter cannot be run, so that every request does. It keeps its port and
+    /// hostname.
     Shut,
     /// Something of its own refuses it.
     Refused,

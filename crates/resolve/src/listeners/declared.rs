@@ -19,8 +19,8 @@ use crate::finding::Finding;
 use crate::memo::Query;
 use crate::namespaces::{Allowed, selector_fault};
 use crate::origin::namespace_or;
-use crate::tls_options;
 use crate::view::View;
+use crate::{refused, tls_options};
 
 /// The listeners of a Gateway, or the entries of a ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -105,11 +105,16 @@ impl Query for DeclaredListeners {
         let list = FieldPath::of("spec").field("listeners");
         let parent = parent_of(view, &self.owner);
         let reader = Reader { view, owner: &self.owner, gateway: parent };
-        listeners
-            .iter()
-            .enumerate()
-            .map(|(index, listener)| reader.read(listener, list.index(index)))
-            .collect()
+        let rejected = view.rejection(&self.owner).map(|refusal| refused::message(&refusal.diagnostics));
+        let read = |(index, listener)| {
+            let mut declared = reader.read(listener, list.index(index));
+            // A rejected ListenerSet keeps its hostnames, or a broader listener would take them unprotected.
+            declared
+                .shut
+                .extend(rejected.as_deref().map(|why| Finding::new(&LISTENER_VALUE, list.index(index), why)));
+            declared
+        };
+        listeners.iter().enumerate().map(read).collect()
     }
 }
 
@@ -226,13 +231,12 @@ impl Reader<'_> {
                 declared.tls = Some(Termination { certificates, options: options.options });
             }
             Err(faults) => {
+                // A broader listener would take its connections without the floor.
+                let has_floor = raw.keys().any(|key| tls_options::is_floor(key));
+                let findings = if has_floor { &mut declared.shut } else { &mut declared.refusals };
                 for fault in &faults {
                     let path = path.field("options").key(&fault.key);
-                    declared.refusals.push(Finding::new(
-                        &LISTENER_VALUE,
-                        path,
-                        format!("tls.options {fault}"),
-                    ));
+                    findings.push(Finding::new(&LISTENER_VALUE, path, format!("tls.options {fault}")));
                 }
             }
         }

@@ -5,12 +5,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{BindAddress, Listener, ListenerId, ListenerProtocol, Origin, Ports, Transport};
+use portcullis_model::{
+    BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId, ListenerProtocol,
+    Origin, Ports, Target, Transport,
+};
 
 use super::claim::Protocol;
 use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
-use super::filters::FiltersOf;
+use super::filters::{self, FiltersOf};
 use super::ports::PortsOf;
 use super::withheld::Withheld;
 use crate::attachment::ListenerRoutes;
@@ -20,6 +23,7 @@ use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
 use crate::memo::Query;
 use crate::origin::origin;
+use crate::policies::{self, Closure};
 use crate::routes::ServedRoute;
 use crate::tally::Total;
 use crate::view::View;
@@ -49,18 +53,37 @@ impl Query for ServedListener {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let listener = listeners.get(index)?;
         let attached = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
-        let server = || view.get(&ListenerTls { owner: self.owner.clone(), index }).server.clone();
+        let closures = policies::of_listener(view, &self.owner, listener);
+        let shut = listener.shut.first().map(|finding| Failure {
+            status: 500,
+            reason: FailureReason::FilterUnresolved,
+            message: Arc::clone(&finding.message),
+        });
+        // Requests fail too where handshakes do: a connection may be older than the change.
+        let failure = closures.first().map(Closure::failure).or(shut);
+        let server = || {
+            let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
+            tls.server.clone().filter(|_| !closures.iter().any(Closure::fails_handshakes))
+        };
         let unapplied = Unapplied { gateway: self.gateway.clone() };
         let withheld = Withheld { view, policies: view.get(&unapplied) };
-        let l4 = || withheld.l4(attached.below(ServedRoute::l4));
+        let l4 = || closed(withheld.l4(attached.below(ServedRoute::l4)), failure.as_ref());
+        let passed_through = || closed(attached.below(ServedRoute::passed_through), failure.as_ref());
         let protocol = match listener.protocol? {
             Protocol::Http => ListenerProtocol::Http,
             Protocol::Https => ListenerProtocol::Https(server()),
-            Protocol::Tls if listener.tls.is_some() => ListenerProtocol::TlsTerminate(server(), l4()),
-            Protocol::Tls => ListenerProtocol::TlsPassthrough(attached.below(ServedRoute::passed_through)),
+            Protocol::Tls if listener.tls.is_some() || !listener.shut.is_empty() => {
+                ListenerProtocol::TlsTerminate(server(), l4())
+            }
+            Protocol::Tls => ListenerProtocol::TlsPassthrough(passed_through()),
             Protocol::Tcp => ListenerProtocol::Tcp(l4()),
             Protocol::Udp => ListenerProtocol::Udp(l4()),
             Protocol::Http3 => ListenerProtocol::Http3(server()),
+        };
+        let filters = withheld.filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
+        let filters = match failure.filter(|_| listener.protocol.is_some_and(filters::are_for)) {
+            Some(failure) if matches!(filters, ListenerFilters::Ask(_)) => ListenerFilters::Fail(failure),
+            _ => filters,
         };
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let client_certificate = view.get(&ClientCertificate { gateway: self.gateway.clone() });
@@ -73,7 +96,7 @@ impl Query for ServedListener {
             port: listener.port,
             hostname: listener.hostname.clone(),
             protocol,
-            filters: withheld.filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters),
+            filters,
             client_certificate: client_certificate
                 .as_ref()
                 .as_ref()
@@ -86,6 +109,15 @@ impl Query for ServedListener {
             grpc_routes: withheld.requests(attached.grpc.clone()),
         }))
     }
+}
+
+/// The routes with every backend replaced by the failure, if there is one.
+fn closed(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
+    if let Some(failure) = failure {
+        let backends = routes.iter_mut().flat_map(|route| &mut Arc::make_mut(route).backends);
+        backends.for_each(|backend| backend.target = Target::Fail(failure.clone()));
+    }
+    routes
 }
 
 /// Everything that is bound, and what is served there.

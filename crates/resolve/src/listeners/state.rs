@@ -11,6 +11,7 @@ use super::judgement::Loss;
 use crate::certificates::{ListenerTls, TlsOutcome};
 use crate::gateways::{Binding, Bound, GroupOf, is_eligible};
 use crate::memo::Query;
+use crate::policies::{self, Closure};
 use crate::view::View;
 
 /// The states of the listeners of a Gateway or ListenerSet, in their order.
@@ -27,6 +28,8 @@ pub(crate) struct ListenerState {
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
+    /// The protecting policies for which its traffic is refused.
+    pub(crate) closures: Vec<Closure>,
     pub(crate) programmed: Programmed,
 }
 
@@ -103,10 +106,14 @@ impl Query for ListenerStates {
         let mut states = Vec::with_capacity(listeners.len());
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
             let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
+            let closures = policies::of_listener(view, &self.owner, listener);
             let programmed = match (decision, eligible) {
                 (Decision::Accepted, None) => Programmed::No("the Gateway is not accepted"),
                 (Decision::Accepted, Some(_)) if listener.tls.is_some() && tls.server.is_none() => {
                     Programmed::No("there is no usable certificate")
+                }
+                (Decision::Accepted, Some(_)) if closures.iter().any(Closure::fails_handshakes) => {
+                    Programmed::No("a ClientTrafficPolicy cannot be enforced, so every handshake fails")
                 }
                 (Decision::Accepted, Some(gateway)) => bound(view, gateway, listener),
                 (Decision::Lost(_) | Decision::Refused | Decision::Shut, _) => {
@@ -116,7 +123,14 @@ impl Query for ListenerStates {
             };
             let filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
             let port_holder = port_holder(view, &self.owner, *decision);
-            states.push(ListenerState { decision: *decision, port_holder, tls, filters, programmed });
+            states.push(ListenerState {
+                decision: *decision,
+                port_holder,
+                tls,
+                filters,
+                closures,
+                programmed,
+            });
         }
         states
     }

@@ -20,6 +20,7 @@ use crate::causes::{
     LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE, LISTENER_PORT_SHARED, LISTENER_PROTOCOL_CONFLICT,
 };
 use crate::finding::{Conditions, Finding, condition, messages};
+use crate::policies;
 use crate::view::View;
 
 /// The statuses of the listeners of a Gateway or ListenerSet, in their order.
@@ -86,6 +87,7 @@ fn conditions(
     {
         conditions.yes(condition::CONFLICTED, cause.reason, message.clone());
     }
+    policies::report_closures(&mut conditions, &state.closures);
     if let Some(cause) = overlap.map(overlap_cause) {
         conditions.yes(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
     }

@@ -11,7 +11,9 @@ use crate::memo::Query;
 use crate::outcome::Outcome;
 use crate::status_size;
 use crate::view::View;
-use crate::{backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, refused, routes};
+use crate::{
+    backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, policies, refused, routes,
+};
 
 /// How an object is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -30,7 +32,7 @@ impl Form {
 }
 
 /// Kinds that something is said about.
-pub(super) const SPOKEN_OF: [Kind; 12] = [
+pub(super) const SPOKEN_OF: [Kind; 17] = [
     Kind::GatewayClass,
     Kind::Gateway,
     Kind::ListenerSet,
@@ -43,6 +45,11 @@ pub(super) const SPOKEN_OF: [Kind; 12] = [
     Kind::Backend,
     Kind::EnvoyProxy,
     Kind::EndpointSlice,
+    Kind::SecurityPolicy,
+    Kind::ClientTrafficPolicy,
+    Kind::BackendTrafficPolicy,
+    Kind::EnvoyExtensionPolicy,
+    Kind::EnvoyPatchPolicy,
 ];
 
 /// What an object comes to whose kind is [`SPOKEN_OF`].
@@ -82,6 +89,7 @@ fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::Backend => backends::backend_outcome(view, key),
         Kind::EnvoyProxy => envoy_proxy::outcome(view, key),
         Kind::EndpointSlice => backends::slice_outcome(view, key),
+        kind if kind.is_envoy_gateway_policy() => policies::outcome(view, key),
         _ => routes::outcome(view, key),
     }
 }

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, L4Route, Route};
+use portcullis_model::{Cluster, ClusterKey, L4Route, Origin, Route};
 
+use super::Closed;
 use crate::attachment::ReachOf;
 use crate::backends::ClusterOf;
 use crate::causes::Cause;
@@ -22,7 +23,9 @@ pub(crate) struct Meaning {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RouteMeaning {
     pub(crate) route: ServedRoute,
-    /// Why the whole route is refused: all of its rules are invalid.
+    /// What refuses its traffic, if anything does.
+    pub(crate) closed: Option<Box<Closed>>,
+    /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
     pub(crate) refusal: Option<RouteRefusal>,
     /// Which rules were dropped while others serve.
     pub(crate) dropped: Option<Arc<str>>,
@@ -55,11 +58,24 @@ impl RouteMeaning {
         unresolved: Vec<Finding>,
         findings: Vec<Finding>,
     ) -> RouteMeaning {
-        RouteMeaning { route, refusal: None, dropped: None, unresolved, findings }
+        RouteMeaning { route, closed: None, refusal: None, dropped: None, unresolved, findings }
+    }
+
+    /// Whether it counts among the attached routes of a listener that takes it.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.refusal.is_none() && self.closed.as_ref().is_none_or(|closed| closed.rejection.is_none())
     }
 }
 
 impl ServedRoute {
+    /// The route object.
+    pub(crate) fn origin(&self) -> &Origin {
+        match self {
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.origin,
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => &route.origin,
+        }
+    }
+
     /// The route, if it takes connections or datagrams.
     pub(crate) fn l4(&self) -> Option<&Arc<L4Route>> {
         match self {
@@ -94,12 +110,15 @@ impl Query for Meaning {
         if !view.engine().capabilities.route_kinds.contains(&self.route.kind) {
             return None;
         }
-        let mut meaning = match self.route.kind {
-            Kind::HttpRoute => http_routes::read(view, &self.route)?,
-            Kind::GrpcRoute => grpc_routes::read(view, &self.route)?,
-            Kind::TlsRoute | Kind::TcpRoute | Kind::UdpRoute => l4_routes::read(view, &self.route)?,
+        let read = match self.route.kind {
+            Kind::HttpRoute => http_routes::read,
+            Kind::GrpcRoute => grpc_routes::read,
+            Kind::TlsRoute | Kind::TcpRoute | Kind::UdpRoute => l4_routes::read,
             _ => return None,
         };
+        let closed = Closed::of(view, &self.route);
+        let mut meaning = read(view, &self.route, closed.as_deref())?;
+        meaning.closed = closed;
         meaning.unresolved.sort_by_key(|finding| rank(finding.cause.reason));
         Some(meaning)
     }

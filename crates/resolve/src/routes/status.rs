@@ -9,8 +9,8 @@ use crate::attachment::{Attachment, Reach, ReachOf};
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
 use crate::outcome::{Outcome, Status};
-use crate::refused_by_engine;
 use crate::view::View;
+use crate::{policies, refused_by_engine};
 
 /// The status of a route of a kind that is served: an entry for each of its parents that is ours.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
@@ -69,6 +69,9 @@ fn conditions(
     // Never of a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
     if let Some(dropped) = meaning.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
         conditions.yes(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
+    }
+    if let Some(closed) = &meaning.closed {
+        policies::report_closures(&mut conditions, &closed.policies);
     }
     refused_by_engine::tell(&mut conditions, refused);
     conditions.finish()

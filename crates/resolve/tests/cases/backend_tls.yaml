@@ -137,7 +137,7 @@ given:
   - {BackendTLSPolicy: p, targetRefs: [{group: "", kind: Service, name: app, sectionName: two}], validation: {wellKnownCACertificates: System, hostname: app.test}}
 expect:
   BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/TargetNotFound ~ no port called, ResolvedRefs: True/ResolvedRefs}], findings: [PC0513]}
-  model: {rules: {r: ["app:80 1"]}, tls: {}}
+  model: {rules: {r: ["500 backend_guarded 1"]}, tls: {}}
 then:
   - remove: [Service/app]
     expect: {BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/TargetNotFound ~ does not exist}]}}

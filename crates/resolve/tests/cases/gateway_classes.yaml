@@ -83,13 +83,13 @@ given:
 expect:
   GatewayClass/ours: {Accepted: False/InvalidParameters, SupportedVersion: True/SupportedVersion}
 ---
-name: a Gateway of a refused class stays Pending and serves what it served
+name: a Gateway of a refused class stays Pending and, without last good settings, serves nothing
 given:
   - {GatewayClass: ours, parametersRef: {group: acme.io, kind: Parameters, name: p}}
   - {Gateway: gw, gatewayClassName: ours, listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:
   Gateway/gw: {Accepted: Unknown/Pending, Programmed: Unknown/Pending}
-  model: {ports: {"10.0.0.1:80": [gw/web]}}
+  model: {ports: {}}
 ---
 name: in a cluster a class of another controllerName, and its Gateways and routes, are none of our business
 engine: [cluster]

@@ -33,7 +33,7 @@ expect:
   HTTPRoute/setadd: {parents: [{ref: gw, Accepted: False/IncompatibleFilters}]}
   HTTPRoute/addremove: {parents: [{ref: gw, Accepted: False/IncompatibleFilters}]}
   HTTPRoute/fine: {parents: [{ref: gw, Accepted: True/Accepted}]}
-  model: {filters: {fine: [["request headers set a=1, add b=2, remove c"]]}}
+  model: {filters: {fine: [["request headers set a=1, add b=2, remove c"]], setadd: [[]], addremove: [[]]}}
 ---
 name: a filter on a backendRef that is invalid makes the rule invalid
 given:

@@ -54,6 +54,8 @@ impl Case {
             };
             let changes = store.apply(changes);
             resolver.update(&store, &changes);
+            let changes = store.apply(resolver.last_good_parameters(&store, &changes));
+            resolver.update(&store, &changes);
             let fresh = resolve(&store, &self.engine);
             if let Some(difference) = expect::difference(resolver.resolved(), &fresh) {
                 failures.push(format!("step {index}: update differs from a rebuild: {difference}"));

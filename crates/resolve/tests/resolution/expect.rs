@@ -190,7 +190,8 @@ fn short(reference: &ParentRef) -> String {
 }
 
 /// Conditions that are there only while True, so that one that a case does not name must be absent.
-const ONLY_WHILE_TRUE: [&str; 5] = [
+const ONLY_WHILE_TRUE: [&str; 6] = [
+    "portcullis.dev/PolicyNotApplied",
     "Conflicted",
     "OverlappingTLSConfig",
     "PartiallyInvalid",

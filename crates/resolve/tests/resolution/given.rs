@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{
-    AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Report, Transport,
+    AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Refusal, Report, ReportKey,
+    Transport,
 };
 use serde_json::{Map, Value, json};
 
@@ -22,10 +23,16 @@ pub(crate) fn defaults() -> Vec<Change> {
 pub(crate) fn changes(given: &Value, reports: &Value, remove: &[String]) -> Result<Vec<Change>, String> {
     let mut changes = Vec::new();
     for key in remove {
-        changes.push(Change::Remove(key_of(key)?));
+        changes.extend([Change::Remove(key_of(key)?), Change::Retract(ReportKey::Refused(key_of(key)?))]);
     }
     for entry in given.as_array().into_iter().flatten() {
-        changes.extend(objects(entry)?.into_iter().map(Change::Put));
+        if entry.get("rejected").is_some() {
+            changes.extend(rejected(entry)?);
+            continue;
+        }
+        for object in objects(entry)? {
+            changes.extend([Change::Retract(ReportKey::Refused(object.key())), Change::Put(object)]);
+        }
     }
     for (point, outcome) in reports.as_object().into_iter().flatten() {
         changes.push(Change::Report(report(point, outcome)?));
@@ -138,6 +145,23 @@ fn bind(point: &str, outcome: &Value) -> Result<(BindPoint, BindOutcome), String
 /// the kind, `created`, `labels` and `generation` are metadata, `apiVersion` is another than the first version, and the
 /// rest is the spec.
 pub(crate) fn objects(entry: &Value) -> Result<Vec<Object>, String> {
+    documents(entry)?.into_iter().map(admitted).collect()
+}
+
+/// An entry with `rejected: alone`, or with `rejected: beside its last good version`, which admission must reject.
+fn rejected(entry: &Value) -> Result<Vec<Change>, String> {
+    let mut entry = entry.clone();
+    let how = entry.as_object_mut().and_then(|fields| fields.remove("rejected"));
+    let written = documents(&entry)?.remove(0);
+    let admitted = admit(written.clone());
+    let key =
+        admitted.key.filter(|_| admitted.object.is_none()).ok_or(format!("{written} is not rejected"))?;
+    let removal = (how == Some(json!("alone"))).then(|| Change::Remove(key.clone()));
+    let refusal = Arc::new(Refusal { diagnostics: admitted.diagnostics, written });
+    Ok(removal.into_iter().chain([Change::Report(Report::Refused(key, refusal))]).collect())
+}
+
+fn documents(entry: &Value) -> Result<Vec<Value>, String> {
     let fields = entry.as_object().ok_or("an object is no mapping")?;
     let named = fields.iter().find(|(key, _)| kind_of(key).is_ok());
     let (kind, name) = named.ok_or_else(|| format!("no kind is named in {entry}"))?;
@@ -162,11 +186,7 @@ pub(crate) fn objects(entry: &Value) -> Result<Vec<Object>, String> {
     let version = spec.remove("apiVersion").unwrap_or_else(|| json!(key.kind.api_version()));
     let mut object = json!({"apiVersion": version, "kind": key.kind.as_str(), "metadata": metadata});
     fill(&key, &mut spec, &mut object, &mut extra)?;
-    let mut objects = vec![admitted(object)?];
-    for object in extra {
-        objects.push(admitted(object)?);
-    }
-    Ok(objects)
+    Ok([object].into_iter().chain(extra).collect())
 }
 
 fn fill(

@@ -16,7 +16,9 @@ pub(crate) fn broken(resolved: &Resolved, store: &Store) -> Vec<String> {
         let generation = store.get(key).and_then(|object| object.metadata().generation).unwrap_or(1);
         for (part, conditions, always) in parts(status) {
             let mut say = |what: String| broken.push(format!("{key} {part}: {what}"));
-            for condition_type in always {
+            // What is rejected or not enforced has no references that were resolved.
+            let is_judged = store.get(key).is_some() && !key.kind.is_envoy_gateway_policy();
+            for condition_type in always.iter().filter(|name| is_judged || **name == "Accepted") {
                 if !conditions.iter().any(|found| found.condition_type.as_str() == *condition_type) {
                     say(format!("{condition_type} is missing"));
                 }
@@ -145,6 +147,6 @@ fn more_programmed_than_accepted(status: &Status) -> Option<String> {
 /// Nothing is said of what is not there.
 fn unknown(resolved: &Resolved, store: &Store) -> Vec<String> {
     let said: Vec<&ObjectKey> = resolved.statuses.keys().chain(resolved.diagnostics.keys()).collect();
-    let gone = said.into_iter().filter(|key| store.get(key).is_none());
+    let gone = said.into_iter().filter(|key| store.get(key).is_none() && store.refused(key).is_none());
     gone.map(|key| format!("{key} is not there, and something is said of it")).collect()
 }

@@ -5,6 +5,7 @@
 
 mod gateways;
 mod others;
+mod policies;
 mod routes;
 
 use std::fmt;
@@ -86,6 +87,11 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "GatewayClass/vendor", make: others::class, weight: 2 },
     Subject { key: "EnvoyProxy/p", make: others::envoy_proxy, weight: 4 },
     Subject { key: "EnvoyProxy/q", make: others::envoy_proxy, weight: 3 },
+    Subject { key: "SecurityPolicy/auth", make: policies::security, weight: 2 },
+    Subject { key: "SecurityPolicy/other/auth", make: policies::security, weight: 1 },
+    Subject { key: "ClientTrafficPolicy/tls", make: policies::client_traffic, weight: 1 },
+    Subject { key: "HTTPRoute/s", make: policies::rejected_route, weight: 1 },
+    Subject { key: "ListenerSet/b", make: policies::rejected_set, weight: 1 },
     Subject { key: "report", make: others::report, weight: 4 },
     Subject { key: "report", make: others::bundle_versions, weight: 1 },
     Subject { key: "report", make: others::ancestors, weight: 2 },

@@ -5,6 +5,7 @@ use kube::{Api, api::PostParams};
 
 use crate::{
     audit::Audit,
+    policies::POLICIES,
     site::{SITE, route},
     stage::{CONTROLLER, Stage, eventually},
 };
@@ -66,7 +67,9 @@ fn rights(role: &ClusterRole) -> Vec<(usize, String)> {
     let all = rules.flat_map(|(place, rule)| {
         rule.resources.iter().flatten().map(move |resource| (place, resource.clone()))
     });
-    all.filter(|(_, resource)| !UNASKED.contains(&resource.as_str())).collect()
+    // This cluster has no CRDs of Envoy Gateway's policies either; `verbs` takes those rights away.
+    let is_policy = |resource: &str| POLICIES.iter().any(|(_, plural)| resource.starts_with(plural));
+    all.filter(|(_, resource)| !UNASKED.contains(&resource.as_str()) && !is_policy(resource)).collect()
 }
 
 fn without(role: &ClusterRole, rule: usize, resource: &str) -> ClusterRole {

@@ -18,6 +18,8 @@ use tokio::{
     time::timeout,
 };
 
+use crate::policies::POLICIES;
+
 /// How long anything may take that is not measured.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -76,10 +78,15 @@ impl Stage {
         self.cluster.run(name, command.args(["--admin", "off"])).unwrap();
     }
 
-    /// Objects of the Gateway API in one of its versions, in this namespace, or of the cluster.
+    /// Objects of the Gateway API in one of its versions, or Envoy Gateway's policies, in this namespace, or of the cluster.
     pub(crate) fn objects(&self, version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
-        let kind = GroupVersionKind::gvk("gateway.networking.k8s.io", version, kind);
-        let resource = ApiResource::from_gvk(&kind);
+        let resource = match POLICIES.iter().find(|(policy, _)| *policy == kind) {
+            Some((_, plural)) => {
+                let kind = GroupVersionKind::gvk("gateway.envoyproxy.io", "v1alpha1", kind);
+                ApiResource::from_gvk_with_plural(&kind, plural)
+            }
+            None => ApiResource::from_gvk(&GroupVersionKind::gvk("gateway.networking.k8s.io", version, kind)),
+        };
         match namespace {
             "" => Api::all_with(self.client.clone(), &resource),
             _ => Api::namespaced_with(self.client.clone(), namespace, &resource),

@@ -8,6 +8,7 @@ use portcullis_cluster_testing::rights::{self, Right};
 use portcullis_golang::Module;
 
 use crate::{
+    policies::POLICIES,
     site::route,
     stage::{CONTROLLER, Stage, eventually, status},
 };
@@ -44,6 +45,7 @@ async fn every_verb_of_every_resource_is_used_and_missed_by_name() {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
         stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
+    stage.install_policies();
     stage.serve_site().await;
     let exempt = exempt(&stage).await;
     let roles: Api<ClusterRole> = Api::all(stage.client.clone());
@@ -172,7 +174,7 @@ async fn give_occasions(stage: &Stage, verb: &str) {
     stage.cluster.apply(&include_str!("verbs.yaml").replace("NAMESPACE", verb)).unwrap();
     if verb == "get" {
         // Of what has been taken away they are read again only once they have been understood.
-        for (kind, name) in REFERRERS {
+        for (kind, name) in REFERRERS.into_iter().chain(POLICIES.map(|(kind, _)| (kind, "policy"))) {
             let what = "judged with what may be read";
             stage.when(kind, verb, name, what, |status| status.to_string().contains(JUDGED)).await;
         }

@@ -82,3 +82,28 @@ spec:
 {apiVersion: gateway.envoyproxy.io/v1alpha1, kind: EnvoyProxy, metadata: {namespace: NAMESPACE, name: settings}, spec: {}}
 ---
 {apiVersion: v1, kind: Service, metadata: {namespace: NAMESPACE, name: echo}, spec: {ports: [{port: 80}]}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {namespace: NAMESPACE, name: policy}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {namespace: NAMESPACE, name: policy}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {namespace: NAMESPACE, name: policy}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyExtensionPolicy
+metadata: {namespace: NAMESPACE, name: policy}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyPatchPolicy
+metadata: {namespace: NAMESPACE, name: policy}
+spec: {type: JSONPatch, targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: web}}

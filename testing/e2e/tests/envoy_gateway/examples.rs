@@ -34,8 +34,8 @@ const TRACING: &str = "PC0352 spec.telemetry.tracing";
 /// `host` and the like, which Envoy Gateway has deprecated itself.
 const SUPERSEDED: &str = "PC0357 spec.telemetry";
 const OWN_CONFIGURATION: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
-/// With which nothing is served.
-pub(crate) const SECURITY_POLICY: &str = "PC0253 SecurityPolicy of group gateway.envoyproxy.io is not read";
+/// Its target is closed.
+const SECURITY_POLICY: &str = "PC0253 SecurityPolicy is not enforced yet";
 
 /// An example that is applied to the quick start, whose route serves on.
 const fn quick(file: &'static str, lacks: &'static [&'static str]) -> Example {
@@ -69,10 +69,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     quick("kubernetes/accesslog/text-accesslog.yaml", &[]),
     Example {
         asks: &[Http(80, "example.com", "/", "default/backend-service"), QUICK],
-        ..quick(
-            "kubernetes/admission-control.yaml",
-            &["PC0202 BackendTrafficPolicy of group gateway.envoyproxy.io is not read"],
-        )
+        ..quick("kubernetes/admission-control.yaml", &["PC0450 BackendTrafficPolicy is not supported yet"])
     },
     quick("kubernetes/application.yaml", &[]),
     Example {
@@ -105,7 +102,13 @@ pub(crate) const EXAMPLES: &[Example] = &[
         lacks: &[SECURITY_POLICY],
         ..alone("kubernetes/jwt/grpc-jwt.yaml", &[])
     },
-    Example { asks: &[], ..quick("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY]) },
+    Example {
+        asks: &[
+            Status(80, "www.example.com", "/foo", 500),
+            Http(80, "www.example.com", "/bar", "default/backend"),
+        ],
+        ..quick("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY])
+    },
     alone(
         "kubernetes/merged-gateways.yaml",
         &[

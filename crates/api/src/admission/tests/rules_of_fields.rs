@@ -325,7 +325,7 @@ fn each_rule_of_a_field_is_broken_by_what_it_forbids() {
     check(backends(), &mut codes);
     check(envoy_proxies(), &mut codes);
     // The rules of prefixes and of kinds that do not exist or are not read are in the cases next door.
-    codes.extend(["PC0224", "PC0247", "PC0253"]);
+    codes.extend(["PC0224", "PC0247", "PC0254"]);
     let particular = rules::all().into_iter().map(|rule| rule.code).filter(|code| *code >= "PC0220");
     let missing: Vec<_> = particular.filter(|code| !codes.contains(code)).collect();
     assert_eq!(missing, [""; 0], "rules without a case");

@@ -1,0 +1,113 @@
+//! Admission of Envoy Gateway's policies: their targets are validated, their settings only by name.
+
+use std::sync::LazyLock;
+
+use serde_json::{Map, Value};
+
+use super::{Findings, Status, admit_ours, prune, rules};
+use crate::{
+    backend::TlsVersion,
+    diagnostic::Diagnostic,
+    field_path::FieldPath,
+    kind::Kind,
+    object::Object,
+    policy::{
+        BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy,
+    },
+    schema::{Field, Schema, Served, Shape},
+};
+
+const SECURITY: &str = "apiKeyAuth authorization basicAuth cors csrf extAuth jwt mergeType oidc";
+const CLIENT_TRAFFIC: &str = "clientIPDetection connection enableProxyProtocol grpc headers healthCheck http1 \
+    http2 http3 path proxyProtocol scheme tcpKeepalive timeout";
+const CLIENT_TLS: &str =
+    "alpnProtocols ciphers clientValidation ecdhCurves fingerprints maxVersion session signatureAlgorithms";
+const BACKEND_TRAFFIC: &str = "admissionControl bandwidthLimit circuitBreaker compression compressor connection \
+    dns faultInjection healthCheck http2 httpUpgrade loadBalancer mergeType proxyProtocol rateLimit \
+    requestBuffer responseOverride retry routingType tcpKeepalive telemetry timeout useClientProtocol";
+const EXTENSION: &str = "dynamicModule extProc lua mergeType wasm";
+const PATCH: &str = "jsonPatches priority type";
+
+const TARGETS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
+
+/// The schema and reader of a policy kind; none for other kinds.
+pub(super) fn served(kind: Kind) -> Option<&'static Served> {
+    static SERVED: LazyLock<[Served; 5]> = LazyLock::new(|| {
+        let mut tls = settings(CLIENT_TLS);
+        tls.push(Field::of::<Option<TlsVersion>>("minVersion"));
+        let mut client = settings(CLIENT_TRAFFIC);
+        client.push(Field::optionally("tls", Schema::object(tls, &[])));
+        [
+            with(Served::of::<SecurityPolicy>(Kind::SecurityPolicy, "v1alpha1"), settings(SECURITY)),
+            with(Served::of::<ClientTrafficPolicy>(Kind::ClientTrafficPolicy, "v1alpha1"), client),
+            with(
+                Served::of::<BackendTrafficPolicy>(Kind::BackendTrafficPolicy, "v1alpha1"),
+                settings(BACKEND_TRAFFIC),
+            ),
+            with(
+                Served::of::<EnvoyExtensionPolicy>(Kind::EnvoyExtensionPolicy, "v1alpha1"),
+                settings(EXTENSION),
+            ),
+            with(Served::of::<EnvoyPatchPolicy>(Kind::EnvoyPatchPolicy, "v1alpha1"), settings(PATCH)),
+        ]
+    });
+    kind.is_envoy_gateway_policy().then(|| SERVED.iter().find(|served| served.kind == kind))?
+}
+
+fn settings(names: &'static str) -> Vec<Field> {
+    names.split_whitespace().map(Field::of::<Option<Value>>).collect()
+}
+
+fn with(mut served: Served, settings: Vec<Field>) -> Served {
+    if let Some(Shape::Object(fields)) = served.schema.field_mut(&["spec"]).map(|spec| &mut spec.schema.shape)
+    {
+        fields.extend(settings);
+    }
+    served
+}
+
+/// Admits a policy. One that protects nothing has no effect whether or not it is valid, so its errors are warnings.
+pub(super) fn admit(
+    served: &Served,
+    status: Status,
+    fields: Map<String, Value>,
+    findings: &mut Findings,
+) -> Option<Object> {
+    findings.in_protecting_policy = protects(served, &fields);
+    let object = admit_ours(served.kind, served, status, fields, findings);
+    if let Some(spec) = object.as_ref().and_then(Object::policy)
+        && spec.references().next().is_none()
+        && spec.target_selectors.is_empty()
+    {
+        let message = format!("one of {} is required", TARGETS.join(", "));
+        findings.push(Diagnostic::new(&rules::REQUIRED_TOGETHER, FieldPath::of("spec"), message));
+    }
+    if findings.in_protecting_policy {
+        return object;
+    }
+    let as_warning = |found: Diagnostic| match found.is_error() {
+        true => {
+            Diagnostic { hint: Some(found.hint().to_owned()), rule: &rules::KIND_WITHOUT_EFFECT, ..found }
+        }
+        false => found,
+    };
+    let found = std::mem::take(findings).found.into_vec();
+    findings.found.extend(found.into_iter().map(as_warning));
+    object
+}
+
+/// Whether a policy, as it is written, holds a protection or a mistake that could hide one.
+pub(super) fn protects(served: &Served, fields: &Map<String, Value>) -> bool {
+    if served.kind != Kind::ClientTrafficPolicy {
+        return served.kind.can_protect();
+    }
+    let mut value = Value::Object(fields.clone());
+    let mut findings = Findings::default();
+    prune::prune(&served.schema, &mut value, &mut findings);
+    let at = |pointer| value.pointer(pointer).filter(|value| !value.is_null());
+    let is_low = |version: &Value| matches!(version.as_str(), Some("Auto" | "1.0" | "1.1" | "1.2"));
+    findings.refuse()
+        || ["/spec", "/spec/tls"].into_iter().filter_map(at).any(|block| !block.is_object())
+        || at("/spec/tls/clientValidation").is_some()
+        || at("/spec/tls/minVersion").is_some_and(|version| !is_low(version))
+}

@@ -1,0 +1,115 @@
+//! Which unknown fields could hide a protection. An API server prunes them; here they make their object invalid, or
+//! a typo would serve traffic unprotected.
+
+use serde_json::Value;
+
+use crate::{
+    field_path::{FieldPath, Step},
+    spelling::nearest_within,
+};
+
+/// Fields in which everything belongs to a protection.
+const BLOCKS: [&str; 3] = ["filters", "tls", "backendTLS"];
+/// Fields that hold a protection, or lead to the parameters that hold one.
+const FIELDS: [&str; 9] = [
+    "filters",
+    "tls",
+    "backendTLS",
+    "externalAuth",
+    "extensionRef",
+    "clientValidation",
+    "frontend",
+    "parametersRef",
+    "infrastructure",
+];
+
+/// An unknown field.
+pub(super) struct UnknownField<'a> {
+    /// The object that has it.
+    pub(super) parent: &'a FieldPath,
+    pub(super) name: &'a str,
+    /// The field of that object that its name is nearest to.
+    pub(super) meant: Option<&'a str>,
+    pub(super) value: &'a Value,
+}
+
+impl UnknownField<'_> {
+    /// Whether it is inside a protection, is a misspelt or misplaced one, or holds one.
+    pub(super) fn could_hide_protection(&self, in_protecting_policy: bool) -> bool {
+        let is = |step: &Step, names: &[&str]| matches!(step, Step::Field(name) if names.contains(&&**name));
+        let steps = self.parent.steps();
+        if steps.first().is_some_and(|first| !is(first, &["spec"])) {
+            return false;
+        }
+        let is_inside =
+            in_protecting_policy && !steps.is_empty() || steps.iter().any(|step| is(step, &BLOCKS));
+        let is_near = match self.meant {
+            Some(meant) => FIELDS.contains(&meant),
+            None => nearest_within(1, self.name, FIELDS.into_iter()).is_some(),
+        };
+        is_inside || is_near || holds_protection(self.value)
+    }
+}
+
+fn holds_protection(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.iter().any(|(name, value)| FIELDS.contains(&name.as_str()) || holds_protection(value))
+        }
+        Value::Array(items) => items.iter().any(holds_protection),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use crate::{admit, kind::Kind};
+
+    fn findings(kind: Kind, spec: &Value) -> Vec<String> {
+        let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": {"name": "x"}, "spec": spec});
+        admit(object).diagnostics.iter().map(|found| format!("{} {}", found.rule.code, found.path)).collect()
+    }
+
+    #[test]
+    fn an_unknown_field_is_an_error_only_where_it_could_hide_a_protection() {
+        let rule = |rule: Value| (Kind::HttpRoute, json!({"rules": [rule]}));
+        let listener = |field: &str, value: Value| {
+            let listener = json!({"name": "a", "port": 80, "protocol": "HTTP", field: value});
+            (Kind::Gateway, json!({"gatewayClassName": "c", "listeners": [listener]}))
+        };
+        let policy = |kind, field: &str, value: Value| {
+            let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"});
+            (kind, json!({"targetRefs": [target], field: value}))
+        };
+        let cors = json!({"type": "CORS", "cors": {}, "note": 1});
+        for ((kind, spec), expected) in [
+            (rule(json!({"filter": []})), "PC0254 spec.rules[0].filter"),
+            (rule(json!({"filters": [cors]})), "PC0254 spec.rules[0].filters[0].note"),
+            (rule(json!({"externalAuth": {}})), "PC0254 spec.rules[0].externalAuth"),
+            (rule(json!({"matches": [{"filters": []}]})), "PC0254 spec.rules[0].matches[0].filters"),
+            (rule(json!({"timeout": {}})), "PC0204 spec.rules[0].timeout"),
+            ((Kind::HttpRoute, json!({"rule": [{"filters": []}]})), "PC0254 spec.rule"),
+            ((Kind::HttpRoute, json!({"hostname": "a.test"})), "PC0204 spec.hostname"),
+            (listener("TLS", json!({})), "PC0254 spec.listeners[0].TLS"),
+            (listener("colour", json!("red")), "PC0204 spec.listeners[0].colour"),
+            ((Kind::EnvoyProxy, json!({"backendTls": {}})), "PC0254 spec.backendTls"),
+            ((Kind::EnvoyProxy, json!({"backendTLS": {"min": "1.3"}})), "PC0254 spec.backendTLS.min"),
+            ((Kind::EnvoyProxy, json!({"filterOrdr": []})), "PC0204 spec.filterOrdr"),
+            (policy(Kind::SecurityPolicy, "colour", json!(1)), "PC0254 spec.colour"),
+            (policy(Kind::BackendTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),
+            (policy(Kind::ClientTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),
+            (policy(Kind::ClientTrafficPolicy, "tsl", json!({})), "PC0254 spec.tsl"),
+            (policy(Kind::ClientTrafficPolicy, "tls", json!({"client": {}})), "PC0254 spec.tls.client"),
+            (
+                policy(Kind::ClientTrafficPolicy, "tls", json!({"minVersion": 1.3})),
+                "PC0206 spec.tls.minVersion",
+            ),
+            ((Kind::SecurityPolicy, json!({"jwt": {}})), "PC0251 spec"),
+            ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0202 spec"),
+        ] {
+            assert_eq!(findings(kind, &spec), [expected], "{kind} {spec}");
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! What a rejected object covers, as far as it can be read.
+//!
+//! Nothing is served from a rejected object. But the requests that it was written for must be refused, not handed to
+//! a broader route or listener, or served without their policy. So its parents, hostnames, matches and targets are
+//! read leniently, and everything that would serve traffic is left out.
+
+mod identity;
+mod repair;
+mod routes;
+
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde_json::{Map, Value, json};
+
+use super::{defaults, policies, prune};
+use crate::{
+    kind::Kind,
+    label_selector::LabelSelector,
+    listener::Listener,
+    names::ObjectKey,
+    object::Object,
+    policy::TargetSelector,
+    references::PolicyTargetRef,
+    schema::{Described, Served, served},
+};
+pub use identity::substitute_key;
+
+/// Whether a rejected object of this kind still closes something, so that its text is worth keeping.
+pub const fn is_salvaged(kind: Kind) -> bool {
+    kind.is_route() || kind.can_protect() || matches!(kind, Kind::ListenerSet)
+}
+
+/// The part of a rejected route, ListenerSet or protecting policy of Envoy Gateway that says which traffic it covers.
+/// It has no backends, certificates or settings. None for other kinds, and where not even that much can be read.
+pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
+    let served = schema_of(key.kind).filter(|_| is_salvaged(key.kind))?;
+    let object = repaired(served, written);
+    let spec = object.get("spec")?;
+    let spec = match key.kind {
+        Kind::ListenerSet => listener_set(spec),
+        kind if kind.is_route() => routes::spec(kind, spec),
+        kind if kind.is_envoy_gateway_policy() && policies::protects(served, written.as_object()?) => {
+            policy(kind, spec)
+        }
+        _ => return None,
+    };
+    let mut salvaged = (served.read)(json!({"metadata": {}, "spec": spec})).ok()?;
+    *salvaged.metadata_mut() = metadata(key, &object);
+    Some(salvaged)
+}
+
+/// The targets that a rejected policy names, each with its section.
+pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Option<Arc<str>>)> {
+    let Some(served) = schema_of(key.kind).filter(|_| key.kind.is_policy()) else { return Vec::new() };
+    let object = repaired(served, written);
+    let references = object.get("spec").map(|spec| references(key.kind, spec)).unwrap_or_default();
+    let target = |reference: PolicyTargetRef| {
+        let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
+        let section = reference.section_name.map(|section| section.shared());
+        Some((ObjectKey::new(kind, &key.namespace, reference.name.shared()), section))
+    };
+    references.into_iter().filter_map(target).collect()
+}
+
+fn schema_of(kind: Kind) -> Option<&'static Served> {
+    policies::served(kind).or_else(|| served(kind, kind.versions().first()?))
+}
+
+fn repaired(served: &Served, written: &Value) -> Value {
+    let mut object = written.clone();
+    repair::repair(&served.schema, &mut object);
+    prune::prune_nulls(&served.schema, &mut object);
+    defaults::set(&served.schema, &mut object);
+    object
+}
+
+/// The key, and what precedence and selectors read.
+fn metadata(key: &ObjectKey, object: &Value) -> ObjectMeta {
+    let mut metadata = ObjectMeta {
+        name: Some(key.name.to_string()),
+        namespace: Some(key.namespace.to_string()),
+        ..ObjectMeta::default()
+    };
+    let Some(written) = object.get("metadata") else { return metadata };
+    metadata.creation_timestamp = field(written, "creationTimestamp").map(Time);
+    metadata.generation = field(written, "generation");
+    metadata.labels = written.get("labels").and_then(|labels| serde_json::from_value(labels.clone()).ok());
+    metadata
+}
+
+/// A field, if it fits its type.
+fn field<T: Described>(object: &Value, name: &str) -> Option<T> {
+    T::read(object.get(name)?.clone()).ok()
+}
+
+fn items<'a>(object: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    object.get(name).and_then(Value::as_array).into_iter().flatten()
+}
+
+/// The items of a list that fit their type.
+fn readable<T: Described>(object: &Value, name: &str) -> Vec<Value> {
+    items(object, name).filter(|item| T::read((*item).clone()).is_ok()).cloned().collect()
+}
+
+fn only(object: &Value, names: &[&str]) -> Value {
+    let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get(name)?.clone())));
+    Value::Object(fields.collect())
+}
+
+/// The ports and hostnames that the listeners claim. They take no routes.
+fn listener_set(spec: &Value) -> Value {
+    let mut listeners = Vec::new();
+    for (index, written) in items(spec, "listeners").enumerate() {
+        let Value::Object(mut listener) = only(written, &["hostname", "port", "protocol"]) else { continue };
+        listener.insert("name".to_owned(), format!("listener-{index}").into());
+        listener.insert("allowedRoutes".to_owned(), json!({"namespaces": {"from": "None"}}));
+        let listener = Value::Object(listener);
+        listeners.extend(Listener::read(listener.clone()).is_ok().then_some(listener));
+    }
+    json!({"parentRef": spec.get("parentRef"), "listeners": listeners})
+}
+
+fn policy(kind: Kind, spec: &Value) -> Value {
+    let references: Vec<Value> = references(kind, spec).iter().filter_map(Described::write).collect();
+    let selectors: Vec<Value> = items(spec, "targetSelectors").flat_map(|one| selectors(kind, one)).collect();
+    json!({"targetRefs": references, "targetSelectors": selectors})
+}
+
+/// The kinds that a reference or selector may mean: all that the policy can target if it names none.
+fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
+    let text = |name| target.get(name).and_then(Value::as_str);
+    match text("kind") {
+        Some(kind) => policy.meant_target(text("group").unwrap_or_default(), kind).into_iter().collect(),
+        None => policy.target_kinds().to_vec(),
+    }
+}
+
+/// A section that cannot be read is left out, so that the whole target is meant.
+fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
+    let single = spec
+        .get("targetRef")
+        .map(|single| single.as_array().map_or(std::slice::from_ref(single), Vec::as_slice));
+    let mut references = Vec::new();
+    for written in single.into_iter().flatten().chain(items(spec, "targetRefs")) {
+        for kind in kinds(policy, written) {
+            let name = written.get("name");
+            let whole =
+                PolicyTargetRef::read(json!({"group": kind.group(), "kind": kind.as_str(), "name": name}));
+            let section_name = field(written, "sectionName");
+            references.extend(whole.ok().map(|whole| PolicyTargetRef { section_name, ..whole }));
+        }
+    }
+    references
+}
+
+/// Requirements that cannot be read are left out, so that more is selected and never less.
+fn selectors(policy: Kind, written: &Value) -> Vec<Value> {
+    let mut readable = Map::new();
+    for name in ["matchLabels", "matchExpressions"] {
+        if let Some(value) = written.get(name).filter(|_| LabelSelector::read(only(written, &[name])).is_ok())
+        {
+            readable.insert(name.to_owned(), value.clone());
+        }
+    }
+    let selector = |kind: Kind| {
+        let mut selector = readable.clone();
+        selector.insert("group".to_owned(), kind.group().into());
+        selector.insert("kind".to_owned(), kind.as_str().into());
+        let mut selector = TargetSelector::read(Value::Object(selector)).ok()?;
+        selector.namespaces = field(written, "namespaces");
+        selector.write()
+    };
+    kinds(policy, written).into_iter().filter_map(selector).collect()
+}
+
+#[cfg(test)]
+mod tests;

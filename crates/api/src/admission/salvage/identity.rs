@@ -1,0 +1,55 @@
+//! A key for a rejected document whose `apiVersion`, `kind` or name is wrong or missing.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use serde_json::Value;
+
+use super::{is_salvaged, repaired, schema_of};
+use crate::{
+    admission::identify::identify,
+    kind::Kind,
+    names::{Namespace, ObjectKey, SectionName},
+    schema::Shape,
+    spelling::nearest_within,
+};
+
+/// The key under which a rejected document closes what it covers, if it has no valid key of its own: the kind that it
+/// was meant to be, and a name made from its content. None if its own key is valid, or its kind closes nothing.
+pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
+    let identity = identify(written).ok();
+    let kind = identity.map(|identity| identity.kind).or_else(|| meant_kind(written))?;
+    let object = repaired(schema_of(kind).filter(|_| is_salvaged(kind))?, written);
+    let text = |pointer| object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let namespace = text("/metadata/namespace").unwrap_or("default");
+    let name = text("/metadata/name").filter(|name| SectionName::new(*name).is_ok());
+    let is_as_written = written.get("metadata") == object.get("metadata");
+    if identity.is_some() && is_as_written && name.is_some() && Namespace::new(namespace).is_ok() {
+        return None;
+    }
+    let namespace = Namespace::new(namespace.trim().to_lowercase()).ok()?;
+    let mut hasher = DefaultHasher::new();
+    written.hash(&mut hasher);
+    let name = format!("{}-rejected-{:08x}", name.unwrap_or("unnamed"), hasher.finish() >> 32);
+    Some(ObjectKey::new(kind, namespace.shared(), name))
+}
+
+/// The kind by its name; without one, the kind of this API group that knows most fields of the spec.
+fn meant_kind(written: &Value) -> Option<Kind> {
+    let text = |name| written.get(name).and_then(Value::as_str);
+    let mut kinds = Kind::ALL.iter().copied();
+    if let Some(name) = text("kind") {
+        let name = nearest_within(2, name, Kind::ALL.iter().map(|kind| kind.as_str()))?;
+        return kinds.find(|kind| kind.as_str() == name);
+    }
+    let spec = written.get("spec")?.as_object()?;
+    let known = |kind: &Kind| {
+        let Shape::Object(root) = &schema_of(*kind)?.schema.shape else { return None };
+        let Shape::Object(fields) = &root.iter().find(|field| field.name == "spec")?.schema.shape else {
+            return None;
+        };
+        Some(fields.iter().filter(|field| spec.contains_key(field.name)).count())
+    };
+    let in_group = |kind: &Kind| text("apiVersion").is_none_or(|version| version.starts_with(kind.group()));
+    // Of equal ones the last wins, so the list is reversed: HTTPRoute before GRPCRoute.
+    kinds.rev().filter(in_group).max_by_key(known).filter(|kind| known(kind) > Some(0))
+}

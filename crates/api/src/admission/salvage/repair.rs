@@ -1,0 +1,74 @@
+//! Undoing the mistakes whose intent is plain: misspelt names and values, a missing `-`, missing or extra quotes.
+
+use serde_json::{Map, Value};
+
+use crate::{
+    schema::{Field, Schema, Shape, Text},
+    spelling::nearest,
+};
+
+/// Brings a value as close to its schema as its text allows. What cannot be repaired stays as it is.
+pub(super) fn repair(schema: &Schema, value: &mut Value) {
+    match (&schema.shape, &mut *value) {
+        (_, Value::Null) => {}
+        (Shape::Object(fields), Value::Object(values)) => repair_fields(fields, values),
+        (Shape::Object(_) | Shape::Metadata, Value::Array(items)) if items.len() == 1 => {
+            *value = items.pop().unwrap_or_default();
+            repair(schema, value);
+        }
+        (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
+            entries.values_mut().for_each(|value| repair(schema, value));
+        }
+        (Shape::List(list), Value::Array(items)) => {
+            items.iter_mut().for_each(|item| repair(&list.items, item));
+        }
+        (Shape::List(list), single) => {
+            repair(&list.items, single);
+            *value = Value::Array(vec![single.take()]);
+        }
+        (Shape::Text(_), Value::Number(_) | Value::Bool(_)) => *value = value.to_string().into(),
+        (Shape::Text(limits), Value::String(text)) => {
+            if let Some(meant) = meant_text(limits, text) {
+                *text = meant;
+            }
+        }
+        (Shape::Integer(_), Value::String(text)) => {
+            if let Ok(number) = text.trim().parse::<i64>() {
+                *value = number.into();
+            }
+        }
+        _ => {}
+    }
+}
+
+fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
+    let is_known = |name: &str| fields.iter().any(|field| field.name == name);
+    let unknown: Vec<String> = values.keys().filter(|name| !is_known(name)).cloned().collect();
+    for name in unknown {
+        let absent = fields.iter().map(|field| field.name).filter(|name| !values.contains_key(*name));
+        if let Some(meant) = nearest(&name, absent)
+            && let Some(value) = values.remove(&name)
+        {
+            values.insert(meant.to_owned(), value);
+        }
+    }
+    for field in fields {
+        if let Some(value) = values.get_mut(field.name) {
+            repair(&field.schema, value);
+        }
+    }
+}
+
+/// The nearest value of an enumeration, or a name without capitals, scheme, port, path and trailing dot.
+fn meant_text(limits: &Text, text: &str) -> Option<String> {
+    if let Some(values) = &limits.values {
+        return nearest(text, values.iter().copied()).map(str::to_owned);
+    }
+    if limits.limits.check(text).is_ok() {
+        return None;
+    }
+    let lower = text.trim().to_lowercase();
+    let host = lower.split_once("://").map_or(lower.as_str(), |(_, rest)| rest);
+    let host = host.split([':', '/']).next()?.trim_end_matches('.');
+    limits.limits.check(host).is_ok().then(|| host.to_owned())
+}

@@ -1,0 +1,130 @@
+//! The parents, hostnames and matches of a rejected route.
+
+use serde_json::{Value, json};
+
+use super::{field, items, only, readable};
+use crate::{
+    admission::{Findings, examine_cel, structure},
+    grpc_route::{GrpcHeaderMatch, GrpcMethodMatch},
+    hostname::Hostname,
+    http_route::{HttpHeaderMatch, HttpMethod, HttpPathMatch, HttpQueryParamMatch},
+    kind::Kind,
+    names::SectionName,
+    references::ParentRef,
+    schema::Described,
+};
+
+/// Filter types that protect nothing.
+const PLAIN_FILTERS: [&str; 6] = [
+    "RequestHeaderModifier",
+    "ResponseHeaderModifier",
+    "RequestMirror",
+    "RequestRedirect",
+    "URLRewrite",
+    "CORS",
+];
+
+/// A route whose hostnames are all unreadable attaches nowhere: without them it would take every host.
+pub(super) fn spec(kind: Kind, written: &Value) -> Value {
+    let hostnames = readable::<Hostname>(written, "hostnames");
+    let has_lost_hosts = hostnames.is_empty() && items(written, "hostnames").next().is_some();
+    let parents = if has_lost_hosts { Vec::new() } else { readable::<ParentRef>(written, "parentRefs") };
+    let rules: Vec<Value> = match kind {
+        Kind::HttpRoute => items(written, "rules").map(|written| rule(written, http_match)).collect(),
+        Kind::GrpcRoute => items(written, "rules").map(|written| rule(written, grpc_match)).collect(),
+        _ => Vec::new(),
+    };
+    json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules})
+}
+
+/// Of the filters only this is kept: whether one of them may be a protection.
+fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
+    let matches: Vec<Value> = items(written, "matches").map(read_match).collect();
+    let name = field::<SectionName>(written, "name");
+    let filters = if mentions_protection(written) { json!([{"type": "ExtensionRef"}]) } else { json!([]) };
+    json!({"name": name, "matches": matches, "filters": filters})
+}
+
+fn mentions_protection(value: &Value) -> bool {
+    let is_plain = |filter: &Value| {
+        filter.get("type").and_then(Value::as_str).is_some_and(|name| PLAIN_FILTERS.contains(&name))
+    };
+    match value {
+        Value::Object(fields) => {
+            ["externalAuth", "extensionRef"].iter().any(|name| fields.contains_key(*name))
+                || !items(value, "filters").all(is_plain)
+                || fields.values().any(mentions_protection)
+        }
+        Value::Array(list) => list.iter().any(mentions_protection),
+        _ => false,
+    }
+}
+
+fn http_match(written: &Value) -> Value {
+    let path = written.get("path").or(written.is_string().then_some(written));
+    let (path, is_path_whole) = path.map_or_else(|| (prefix("/"), false), http_path);
+    let mut headers = readable::<HttpHeaderMatch>(written, "headers");
+    let query = readable::<HttpQueryParamMatch>(written, "queryParams");
+    let method = field::<HttpMethod>(written, "method");
+    let is_whole = is_path_whole
+        && headers.len() == items(written, "headers").count()
+        && query.len() == items(written, "queryParams").count()
+        && method.is_some() == written.get("method").is_some();
+    headers.extend((!is_whole).then(unreadable_condition));
+    json!({"path": path, "headers": headers, "queryParams": query, "method": method})
+}
+
+/// The path match, and whether all of it could be read; else the longest valid prefix of it.
+fn http_path(written: &Value) -> (Value, bool) {
+    let Some(value) = written.get("value").unwrap_or(written).as_str() else { return (prefix("/"), false) };
+    let value = value.trim();
+    let rooted = if value.starts_with('/') { value.to_owned() } else { format!("/{value}") };
+    let match_type = written.get("type").cloned().unwrap_or_else(|| json!("PathPrefix"));
+    for value in [value, &rooted] {
+        let whole = json!({"type": match_type, "value": value});
+        if is_valid::<HttpPathMatch>(&whole) {
+            return (whole, true);
+        }
+    }
+    let end = rooted.find(['?', '#', '%', ' ']).unwrap_or(rooted.len());
+    let mut valid = prefix("/");
+    let mut path = String::new();
+    for segment in rooted.get(..end).unwrap_or_default().split('/').filter(|segment| !segment.is_empty()) {
+        path = format!("{path}/{segment}");
+        if !is_valid::<HttpPathMatch>(&prefix(&path)) {
+            break;
+        }
+        valid = prefix(&path);
+    }
+    (valid, false)
+}
+
+fn prefix(path: &str) -> Value {
+    json!({"type": "PathPrefix", "value": path})
+}
+
+fn grpc_match(written: &Value) -> Value {
+    let mut headers = readable::<GrpcHeaderMatch>(written, "headers");
+    let whole = written.get("method");
+    let service = whole.map(|method| only(method, &["type", "service"]));
+    let method = [whole, service.as_ref()].into_iter().flatten().find(|one| is_valid::<GrpcMethodMatch>(one));
+    let is_whole =
+        written.is_object() && method == whole && headers.len() == items(written, "headers").count();
+    headers.extend((!is_whole).then(unreadable_condition));
+    json!({"method": method, "headers": headers})
+}
+
+/// Stands for the conditions that were left out. Resolution treats it like any condition of an unknown type: the
+/// match takes nothing, unless its rule is protected.
+fn unreadable_condition() -> Value {
+    json!({"type": "Unreadable", "name": "unreadable", "value": "unreadable"})
+}
+
+fn is_valid<T: Described>(value: &Value) -> bool {
+    let (schema, mut findings) = (T::schema(), Findings::default());
+    structure::examine(&schema, value, &mut findings);
+    if !findings.block_cel {
+        examine_cel(&schema, value, &mut findings);
+    }
+    !findings.refuse()
+}

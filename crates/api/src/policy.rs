@@ -1,0 +1,239 @@
+//! Envoy Gateway's policies: what they target, and which of their fields are set.
+//!
+//! Their settings have no effect yet and are kept as written. Source of the field names: Envoy Gateway v1.9.1.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde_json::{Value, json};
+
+use crate::{
+    kind::{GATEWAY_API, Kind},
+    label_selector::{LabelRequirement, LabelSelector},
+    listener::RouteNamespaces,
+    names::{Group, KindName},
+    object::Object,
+    references::PolicyTargetRef,
+    resource::resource,
+    schema::{Described, Field, ReadError, Schema, object, read_field, write_field},
+    status::PolicyStatus,
+};
+
+resource! {
+    /// Authentication, authorization and CORS for routes or listeners.
+    pub struct SecurityPolicy: SecurityPolicy {
+        spec: PolicySpec,
+        status: PolicyStatus,
+    }
+}
+
+resource! {
+    /// How listeners treat client connections.
+    pub struct ClientTrafficPolicy: ClientTrafficPolicy {
+        spec: PolicySpec,
+        status: PolicyStatus,
+    }
+}
+
+resource! {
+    /// How requests are sent to backends.
+    pub struct BackendTrafficPolicy: BackendTrafficPolicy {
+        spec: PolicySpec,
+        status: PolicyStatus,
+    }
+}
+
+resource! {
+    /// External processors, Lua, Wasm and dynamic modules for routes or listeners.
+    pub struct EnvoyExtensionPolicy: EnvoyExtensionPolicy {
+        spec: PolicySpec,
+        status: PolicyStatus,
+    }
+}
+
+resource! {
+    /// Patches to the generated Envoy configuration.
+    pub struct EnvoyPatchPolicy: EnvoyPatchPolicy {
+        spec: PolicySpec,
+        status: PolicyStatus,
+    }
+}
+
+/// The spec of any of Envoy Gateway's policies.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PolicySpec {
+    /// The deprecated single target.
+    pub target_ref: Option<PolicyTargetRef>,
+    /// Targets by name, in the policy's namespace.
+    pub target_refs: Vec<PolicyTargetRef>,
+    /// Targets by label.
+    pub target_selectors: Vec<TargetSelector>,
+    /// Every other field, as written.
+    pub settings: BTreeMap<String, Value>,
+}
+
+object! {
+    /// Selects targets of one kind by label.
+    #[derive(Eq)]
+    pub struct TargetSelector {
+        /// The group of the targets.
+        pub group: Group = json!(GATEWAY_API),
+        /// Their kind.
+        pub kind: KindName,
+        /// Where to look; another namespace needs a ReferenceGrant. Absent: the policy's own.
+        pub namespaces: Option<RouteNamespaces>,
+        /// Labels that a target must have.
+        pub match_labels as "matchLabels": BTreeMap<Arc<str>, Arc<str>>,
+        /// Further requirements on its labels.
+        pub match_expressions as "matchExpressions": Vec<LabelRequirement>,
+    }
+}
+
+impl TargetSelector {
+    /// The requirements on a target's labels.
+    pub fn labels(&self) -> LabelSelector {
+        LabelSelector {
+            match_labels: self.match_labels.clone(),
+            match_expressions: self.match_expressions.clone(),
+        }
+    }
+}
+
+impl PolicySpec {
+    /// The targets by name: `targetRef`, then `targetRefs`.
+    pub fn references(&self) -> impl Iterator<Item = &PolicyTargetRef> {
+        self.target_ref.iter().chain(&self.target_refs)
+    }
+
+    /// A field of a ClientTrafficPolicy's `tls`.
+    pub fn tls_setting(&self, name: &str) -> Option<&Value> {
+        self.settings.get("tls")?.get(name)
+    }
+}
+
+impl Described for PolicySpec {
+    /// The fields that all kinds share; admission adds those of each kind.
+    fn schema() -> Schema {
+        let targets = vec![
+            Field::of::<Option<PolicyTargetRef>>("targetRef"),
+            Field::of::<Vec<PolicyTargetRef>>("targetRefs"),
+            Field::of::<Vec<TargetSelector>>("targetSelectors"),
+        ];
+        Schema::object(targets, &[])
+    }
+
+    fn read(value: Value) -> Result<Self, ReadError> {
+        let Value::Object(mut fields) = value else { return Err(ReadError::mismatch("an object", &value)) };
+        Ok(Self {
+            target_ref: read_field(&mut fields, "targetRef")?,
+            target_refs: read_field(&mut fields, "targetRefs")?,
+            target_selectors: read_field(&mut fields, "targetSelectors")?,
+            settings: fields.into_iter().collect(),
+        })
+    }
+
+    fn write(&self) -> Option<Value> {
+        let mut fields = self.settings.clone().into_iter().collect();
+        write_field(&mut fields, "targetRef", self.target_ref.write());
+        write_field(&mut fields, "targetRefs", self.target_refs.write());
+        write_field(&mut fields, "targetSelectors", self.target_selectors.write());
+        Some(Value::Object(fields))
+    }
+}
+
+impl Object {
+    /// The spec, if this is one of Envoy Gateway's policies.
+    pub fn policy(&self) -> Option<&PolicySpec> {
+        match self {
+            Self::SecurityPolicy(policy) => Some(&policy.spec),
+            Self::ClientTrafficPolicy(policy) => Some(&policy.spec),
+            Self::BackendTrafficPolicy(policy) => Some(&policy.spec),
+            Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec),
+            Self::EnvoyPatchPolicy(policy) => Some(&policy.spec),
+            _ => None,
+        }
+    }
+}
+
+impl Kind {
+    /// Whether this is one of Envoy Gateway's five policy kinds.
+    pub const fn is_envoy_gateway_policy(self) -> bool {
+        matches!(
+            self,
+            Self::SecurityPolicy
+                | Self::ClientTrafficPolicy
+                | Self::BackendTrafficPolicy
+                | Self::EnvoyExtensionPolicy
+                | Self::EnvoyPatchPolicy
+        )
+    }
+
+    /// Whether objects of this kind attach to targets and report in `status.ancestors`.
+    pub const fn is_policy(self) -> bool {
+        self.is_envoy_gateway_policy() || matches!(self, Self::BackendTlsPolicy)
+    }
+
+    /// Whether a policy of this kind can hold a protection: its targets must not be served without it.
+    pub const fn can_protect(self) -> bool {
+        matches!(
+            self,
+            Self::SecurityPolicy
+                | Self::ClientTrafficPolicy
+                | Self::EnvoyExtensionPolicy
+                | Self::BackendTlsPolicy
+        )
+    }
+
+    /// The kinds that a policy of this kind may target; none for other kinds.
+    pub const fn target_kinds(self) -> &'static [Self] {
+        use Kind::{
+            Backend, Gateway, GatewayClass, GrpcRoute, HttpRoute, ListenerSet, Service, TcpRoute, TlsRoute,
+            UdpRoute,
+        };
+        match self {
+            Self::BackendTlsPolicy => &[Service, Backend],
+            Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
+            Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],
+            // The CRD admits no SecurityPolicy on TLSRoutes and UDPRoutes; one that names them still closes them.
+            Self::SecurityPolicy | Self::BackendTrafficPolicy | Self::EnvoyExtensionPolicy => {
+                &[Gateway, ListenerSet, HttpRoute, GrpcRoute, TcpRoute, TlsRoute, UdpRoute]
+            }
+            _ => &[],
+        }
+    }
+
+    /// The kind of target that a policy of this kind means by `group` and `kind`, also if one of them is misspelt:
+    /// a typo must not leave the target unprotected. A group that belongs to another project means nothing.
+    pub fn meant_target(self, group: &str, kind: &str) -> Option<Self> {
+        let kinds = self.target_kinds();
+        let name = crate::spelling::nearest_within(2, kind, kinds.iter().map(|kind| kind.as_str()))?;
+        let meant = kinds.iter().copied().find(|kind| kind.as_str() == name)?;
+        let ours = [meant.group(), GATEWAY_API].into_iter();
+        let is_ours = !group.contains('.') || crate::spelling::nearest_within(8, group, ours).is_some();
+        is_ours.then_some(meant)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelt_target_kind_or_group_still_names_its_target() {
+        use Kind::{BackendTlsPolicy, ClientTrafficPolicy, SecurityPolicy};
+        for (policy, group, kind, meant) in [
+            (SecurityPolicy, GATEWAY_API, "HTTPRoute", Some(Kind::HttpRoute)),
+            (SecurityPolicy, GATEWAY_API, "httproutes", Some(Kind::HttpRoute)),
+            (SecurityPolicy, "", "Gatway", Some(Kind::Gateway)),
+            (SecurityPolicy, "gateway.networking.k8s.io/v1", "Gateway", Some(Kind::Gateway)),
+            (SecurityPolicy, "gateway.networking.x-k8s.io", "XListenerSet", Some(Kind::ListenerSet)),
+            (SecurityPolicy, "networking.istio.io", "Gateway", None),
+            (ClientTrafficPolicy, GATEWAY_API, "HTTPRoute", None),
+            (BackendTlsPolicy, "core", "Service", Some(Kind::Service)),
+            (BackendTlsPolicy, "", "Backend", Some(Kind::Backend)),
+            (BackendTlsPolicy, "multicluster.x-k8s.io", "ServiceImport", None),
+            (BackendTlsPolicy, "serving.knative.dev", "Service", None),
+        ] {
+            assert_eq!(policy.meant_target(group, kind), meant, "{policy} {group} {kind}");
+        }
+    }
+}

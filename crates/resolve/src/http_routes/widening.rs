@@ -1,0 +1,91 @@
+//! What an invalid match of a protected rule still takes.
+//!
+//! Dropping the match would hand its requests to a broader, unprotected rule. So only the conditions that cannot be
+//! understood are dropped, and the rule responds with 500 to all that is left.
+
+use std::sync::Arc;
+
+use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
+use portcullis_api::http_route::{HttpPathMatch, HttpRouteMatch, PathMatchType};
+
+/// A match of a route of some kind.
+pub(super) trait Widen: Sized {
+    /// The match without the conditions that are not valid; `is_valid` judges a match that has only one of them.
+    fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
+}
+
+impl Widen for HttpRouteMatch {
+    fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self {
+        let any = || Self { path: prefix("/"), headers: Vec::new(), query_params: Vec::new(), method: None };
+        let mut paths = paths(&self.path).into_iter();
+        let path = paths.find(|path| is_valid(&Self { path: path.clone(), ..any() }));
+        let mut widened = Self { path: path.unwrap_or_else(|| prefix("/")), ..self.clone() };
+        widened.headers.retain(|header| is_valid(&Self { headers: vec![header.clone()], ..any() }));
+        widened.query_params.retain(|query| is_valid(&Self { query_params: vec![query.clone()], ..any() }));
+        widened.method.take_if(|method| !is_valid(&Self { method: Some(method.clone()), ..any() }));
+        widened
+    }
+}
+
+impl Widen for GrpcRouteMatch {
+    fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self {
+        let service = self.method.clone().map(|method| GrpcMethodMatch { method: None, ..method });
+        let mut methods = [self.method.clone(), service].into_iter();
+        let method = methods.find(|method| is_valid(&Self { method: method.clone(), headers: Vec::new() }));
+        let mut headers = self.headers.clone();
+        headers.retain(|header| is_valid(&Self { method: None, headers: vec![header.clone()] }));
+        Self { method: method.flatten(), headers }
+    }
+}
+
+/// The path match, then ever wider ones. A regular expression stays one if it can, for it ranks above every prefix.
+fn paths(path: &HttpPathMatch) -> Vec<HttpPathMatch> {
+    if path.match_type != PathMatchType::RegularExpression {
+        return vec![path.clone(), prefix(&path.value)];
+    }
+    let literal = literal_prefix(&path.value);
+    let pattern = HttpPathMatch { value: format!("{literal}.*").into(), ..path.clone() };
+    let segments = literal.rsplit_once('/').map_or("", |(segments, _)| segments);
+    vec![path.clone(), pattern, prefix(&format!("{segments}/"))]
+}
+
+fn prefix(value: &str) -> HttpPathMatch {
+    HttpPathMatch { match_type: PathMatchType::PathPrefix, value: Arc::from(value) }
+}
+
+/// The text that every path begins with that an expression, valid or not, can have been meant to match.
+fn literal_prefix(pattern: &str) -> &str {
+    let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
+    let mut depth = 0_usize;
+    for character in pattern.chars() {
+        match character {
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            '|' if depth == 0 => return "",
+            _ => {}
+        }
+    }
+    let is_special = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '/' | '-' | '_');
+    let (literal, rest) = pattern.split_at(pattern.find(is_special).unwrap_or(pattern.len()));
+    let is_last_optional = rest.starts_with(['*', '?', '{']);
+    literal.get(..literal.len().saturating_sub(usize::from(is_last_optional))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_literal_prefix_is_what_every_reading_of_an_expression_begins_with() {
+        for (pattern, literal) in [
+            ("/admin/(.*", "/admin/"),
+            ("^/admin(?!/public).*", "/admin"),
+            ("/admins?(", "/admin"),
+            ("/a/(x|y", "/a/"),
+            ("/a|/b(", ""),
+            ("(?i)/admin(", ""),
+        ] {
+            assert_eq!(literal_prefix(pattern), literal, "{pattern}");
+        }
+    }
+}

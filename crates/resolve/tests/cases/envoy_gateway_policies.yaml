@@ -1,0 +1,128 @@
+# Envoy Gateway's policies have no effect yet: those that protect close their targets, the others warn.
+name: a SecurityPolicy closes the route or the rule that it names, and all of the route if there is no such rule
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - HTTPRoute: r
+    parentRefs: [{name: gw, sectionName: web}]
+    rules:
+      - {name: admin, matches: [{path: {value: /admin}}], backendRefs: [{name: app, port: 80}]}
+      - {backendRefs: [{name: app, port: 80}]}
+  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
+expect:
+  SecurityPolicy/p:
+    ancestors: [{ref: gw/web, Accepted: "False/NotEnforced = SecurityPolicy is not enforced yet: all traffic of HTTPRoute/default/r section admin is refused"}]
+    findings: [PC0253]
+  HTTPRoute/r: {parents: [{ref: gw/web, Accepted: True/Accepted, portcullis.dev/PolicyNotApplied: True/NotEnforced ~ SecurityPolicy/default/p}]}
+  Gateway/gw: {listeners: {web: {attachedRoutes: 1}}}
+  model: {rules: {r: [500 filter_unresolved, app:80 1]}}
+then:
+  - given: [{SecurityPolicy: p, jwt: {}, targetRef: {group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admn}}]
+    expect: {SecurityPolicy/p: {findings: [PC0253, PC0451]}, model: {rules: {r: [500 filter_unresolved, 500 filter_unresolved]}}}
+  - given: [{SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: elsewhere}]}]
+    expect:
+      SecurityPolicy/p: {status: none, findings: [PC0253, PC0451]}
+      HTTPRoute/r: {parents: [{ref: gw/web, portcullis.dev/PolicyNotApplied: absent}]}
+      model: {rules: {r: [app:80 1, app:80 1]}}
+---
+name: a policy on a Gateway closes its ListenerSets and its routes below HTTP, one on a listener that listener alone
+given:
+  - Gateway: gw
+    allowedListeners: {namespaces: {from: Same}}
+    listeners: [{name: web, port: 80, protocol: HTTP}, {name: tcp, port: 81, protocol: TCP}]
+  - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: web, port: 82, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {TCPRoute: t, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - {EnvoyExtensionPolicy: p, lua: [], targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
+expect:
+  EnvoyExtensionPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced}], findings: [PC0253]}
+  Gateway/gw: {listeners: {web: &closed {portcullis.dev/PolicyNotApplied: True/NotEnforced ~ default/p}, tcp: *closed}}
+  ListenerSet/set: {listeners: {web: {portcullis.dev/PolicyNotApplied: True/NotEnforced !~ default/p}}}
+  model:
+    listener filters: {gw/web: 500 filter_unresolved, set/web: 500 filter_unresolved}
+    shares: {gw/web: {}, set/web: {}, gw/tcp: {t: 500 filter_unresolved 1}}
+then:
+  - given: [{EnvoyExtensionPolicy: p, lua: [], targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw, sectionName: web}]}]
+    expect:
+      EnvoyExtensionPolicy/p: {ancestors: [{ref: gw/web, Accepted: False/NotEnforced}]}
+      model:
+        listener filters: {gw/web: 500 filter_unresolved}
+        shares: {gw/web: {}, set/web: {}, gw/tcp: {t: app:80 1}}
+---
+name: selectors close by label, in other namespaces only with a grant, and everything if they are invalid
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
+  - {HTTPRoute: a, labels: {auth: sso}, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
+  - {HTTPRoute: b, parentRefs: [{name: gw}], rules: *redirect}
+  - {HTTPRoute: other/c, labels: {auth: sso}, parentRefs: [{name: gw, namespace: default}], rules: *redirect}
+  - {SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchLabels: {auth: sso}, namespaces: {from: All}}]}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ of HTTPRoute/default/a is refused}]}
+  model: {rules: {a: [500 filter_unresolved], b: [redirect 302], c: [redirect 302]}}
+then:
+  - given:
+      - ReferenceGrant: other/g
+        from: [{group: gateway.envoyproxy.io, kind: SecurityPolicy, namespace: default}]
+        to: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
+    expect: {model: {rules: {a: [500 filter_unresolved], b: [redirect 302], c: [500 filter_unresolved]}}}
+  - given: [{SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
+    expect: {model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved], c: [redirect 302]}}}
+---
+name: a ClientTrafficPolicy closes the TLS listeners whose clients it validates or whose floor it raises
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - {name: old, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}
+      - {name: new, port: 444, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/minimumVersion: TLSv1_3}}}
+  - {Secret: cert, certificate: [a.test]}
+  - {ClientTrafficPolicy: p, tls: {clientValidation: {}}, targetRefs: &gw [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
+expect:
+  ClientTrafficPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ terminate TLS}], findings: [PC0253]}
+  Gateway/gw:
+    listeners:
+      web: {Programmed: True/Programmed, portcullis.dev/PolicyNotApplied: absent}
+      old: &closed {Programmed: False/Invalid ~ ClientTrafficPolicy, portcullis.dev/PolicyNotApplied: True/NotEnforced}
+      new: *closed
+  model: {listener filters: {gw/old: 500 filter_unresolved, gw/new: 500 filter_unresolved}, certificates: {}}
+then:
+  - given: [{ClientTrafficPolicy: p, tls: {minVersion: "1.3"}, targetRefs: *gw}]
+    expect: {model: {listener filters: {gw/old: 500 filter_unresolved}, certificates: {gw/new: [cert]}}}
+  - given: [{ClientTrafficPolicy: p, tls: {minVersion: "1.2"}, http2: {}, targetRefs: *gw}]
+    expect:
+      ClientTrafficPolicy/p:
+        ancestors: [{ref: gw, Accepted: "False/NotEnforced = ClientTrafficPolicy is not supported yet, so this has no effect on Gateway/default/gw: http2, tls"}]
+        findings: [PC0450]
+      model: {listener filters: {}, certificates: {gw/old: [cert], gw/new: [cert]}}
+---
+name: policies that protect nothing warn, and those on another controller's objects are left alone
+engine: [cluster]
+given:
+  - {GatewayClass: other, controllerName: example.com/other}
+  - {Gateway: theirs, gatewayClassName: other, listeners: [{name: web, port: 81, protocol: HTTP}]}
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {BackendTrafficPolicy: p, retry: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
+  - {EnvoyPatchPolicy: p, type: JSONPatch, targetRef: {group: gateway.networking.k8s.io, kind: GatewayClass, name: portcullis}}
+  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
+expect:
+  BackendTrafficPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ retry}], findings: [PC0450]}
+  EnvoyPatchPolicy/p: {ancestors: [{ref: portcullis, Accepted: False/NotEnforced}], findings: [PC0450]}
+  SecurityPolicy/p: {status: none, findings: []}
+  model: {listener filters: {}}
+---
+name: a rejected policy closes its targets, and its last good version keeps closing its own
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {HTTPRoute: a, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
+  - {HTTPRoute: b, parentRefs: [{name: gw}], rules: *redirect}
+  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}]}
+expect: {model: {rules: {a: [500 filter_unresolved], b: [redirect 302]}}}
+then:
+  - given: [{SecurityPolicy: p, rejected: beside its last good version, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
+    expect:
+      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ targetRefz ~ is refused}]}
+      model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved]}}
+  - given: [{SecurityPolicy: p, rejected: alone, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
+    expect: {model: {rules: {a: [redirect 302], b: [500 filter_unresolved]}}}
+  - remove: [SecurityPolicy/p]
+    expect: {model: {rules: {a: [redirect 302], b: [redirect 302]}}}
