@@ -15,6 +15,7 @@
 
 mod access_log;
 mod auth;
+mod backend_tls_defaults;
 mod certificate;
 mod cluster;
 mod cors;
@@ -28,8 +29,10 @@ mod matching;
 mod mirror;
 mod origin;
 mod path;
+mod path_variants;
 mod pattern;
 mod pem;
+mod protection;
 mod redirect;
 mod retry;
 mod route;
@@ -51,6 +54,7 @@ pub use access_log::{
     AccessLog, Field, FormatError, FormatString, LogFormat, LogSubject, Operator, Part, StartTime,
 };
 pub use auth::{AuthProtocol, ExternalAuth};
+pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use certificate::{Certificate, CertificateError};
 pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,
@@ -66,8 +70,10 @@ pub use matching::{CallMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMa
 pub use mirror::{Mirror, MirrorShare};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
+pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
 pub use pattern::{Pattern, PatternError};
 pub use pem::PemMistake;
+pub use protection::Protection;
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use retry::Retry;
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};

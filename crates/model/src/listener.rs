@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AccessLog, Certificate, Difference, HostPattern, L4Route, L4Routes, ListenerFilters, Origin, Route,
-    SharedList, TlsServer, Transport, Tuning,
+    AccessLog, BackendTlsDefaults, Certificate, Difference, HostPattern, L4Route, L4Routes, ListenerFilters,
+    Origin, Route, SharedList, TlsServer, Transport, Tuning,
 };
 
 /// What is served at one address and port over one transport: listeners that share it, told apart by protocol and
@@ -79,6 +79,9 @@ pub struct Listener {
     pub filters: ListenerFilters,
     /// The certificate that its Gateway shows to backends to which TLS is spoken.
     pub client_certificate: Option<Arc<Certificate>>,
+    /// Its Gateway's defaults for TLS to backends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backend_tls: Option<Arc<BackendTlsDefaults>>,
     /// What decides between two rules that both take a request.
     pub route_order: RouteOrder,
     /// What is logged of its requests, connections and flows.

@@ -85,7 +85,7 @@ fn push_escape(out: &mut String, byte: u8) {
 }
 
 /// The path with its dot segments resolved, or nothing if it has none.
-fn without_dot_segments(path: &str) -> Option<String> {
+pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
     let bytes = path.as_bytes();
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
     if !pairs.fold(false, |found, (one, two)| found | ((*one == b'/') & (*two == b'.'))) {

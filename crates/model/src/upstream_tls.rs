@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::{Alpn, CaSet, Certificate, EndpointAddress, HostPattern, Hostname, Origin, TlsOptions};
+use crate::{
+    Alpn, CaSet, Certificate, EndpointAddress, HostPattern, Hostname, InheritedTls, Origin, TlsOptions,
+};
 
 /// How TLS is spoken to a backend, and how the backend proves who it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -23,7 +25,9 @@ pub struct UpstreamTls {
     pub trust: Trust,
     /// Versions, suites, curves and signature schemes; its `alpn` says nothing here.
     pub options: TlsOptions,
-    /// The application protocols that are offered, maybe none; nothing is what the route speaks.
+    /// Which of the options yield to a Gateway's defaults: engines use [`UpstreamTls::with_defaults`].
+    pub inherits: InheritedTls,
+    /// The application protocols that are offered, maybe none; `None`: the Gateway's default, else those of the route.
     pub alpn: Option<Vec<Alpn>>,
     /// The certificate that is shown to those who ask, before any that the Gateway shows.
     pub identity: Option<Arc<Certificate>>,

@@ -23,7 +23,7 @@ mod text;
 
 use portcullis_model::{Action, ListenerFilters, Model};
 use portcullis_proxy::Reason;
-use portcullis_routing::{ListenerTable, Matched, Preflight, Request, Scheme};
+use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
 pub(crate) use command::Explain;
 
@@ -79,6 +79,10 @@ fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(),
     let traced = table.lookup_traced(&request);
     answer.candidates = candidates::of(&traced, table, &request);
     let matched = traced.matched.ok_or_else(|| no_rule(table, answer.candidates.len()))?;
+    if preflight.is_none() {
+        let ambiguous = |why: AmbiguousPath| Refused::with(400, Reason::AmbiguousPath, why.to_string());
+        table.check_path(&request, matched.entry().rule()).map_err(ambiguous)?;
+    }
     answer.meet_rule(&matched);
     action::note(model, question, listener, &matched, &request, answer);
     if preflight.is_some() {

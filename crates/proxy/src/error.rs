@@ -111,7 +111,7 @@ impl ProxyError {
     /// The status with which we answer, while nothing of another answer has been sent.
     pub(crate) const fn status(&self) -> u16 {
         match self.reason {
-            Reason::BadRequest | Reason::ProxyHeader => 400,
+            Reason::BadRequest | Reason::AmbiguousPath | Reason::ProxyHeader => 400,
             Reason::NoListener | Reason::NoRule => 404,
             Reason::ClientTimeout | Reason::ClientClosed => 408,
             Reason::BodyTooLarge => 413,

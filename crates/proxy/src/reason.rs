@@ -41,6 +41,8 @@ reasons! {
     NoRule = "no_rule",
     /// The connection's certificate belongs to another listener than the host's (421).
     Misdirected = "misdirected",
+    /// A backend may read the path as that of a rule with a protection that the matched rule lacks (400).
+    AmbiguousPath = "ambiguous_path",
     /// The rule is invalid.
     RuleInvalid = "rule_invalid",
     /// A filter of the rule or of its listener cannot be run, or refers to what cannot be used.

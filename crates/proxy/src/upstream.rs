@@ -21,4 +21,4 @@ pub(crate) use http2::{Place, UpstreamTunnel, failed};
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
 pub(crate) use pool::{Connected, LocalTarget, Pools, Wish};
 pub(crate) use taken::Taken;
-pub(crate) use tls::{Identity, TlsClient};
+pub(crate) use tls::{GatewayTls, TlsClient};

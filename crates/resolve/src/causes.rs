@@ -355,6 +355,9 @@ causes! {
     CERTIFICATE_KEY_EXCLUDED = "PC0608" Warning "",
         "the listener's TLS options exclude the certificate's key, so handshakes with it fail",
         "allow a signature algorithm and, for TLS 1.2, a cipher that fits the key, or use another certificate";
+    BACKEND_ALPN_ALWAYS = "PC0613" Warning "",
+        "Envoy cannot omit ALPN towards HTTP backends: it offers only the protocol that it uses, http/1.1 or h2",
+        "use the native engine for a backend that rejects ALPN";
 }
 
 #[cfg(test)]

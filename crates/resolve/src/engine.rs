@@ -68,6 +68,8 @@ pub struct Capabilities {
     pub signature_schemes: BTreeSet<SignatureScheme>,
     /// Whether each endpoint of a backend can be sent a server name of its own.
     pub endpoint_names: bool,
+    /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
+    pub omits_alpn: bool,
     /// The Gateway API features that are in effect, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
     /// What lines of access logs can be about.
@@ -170,6 +172,7 @@ impl Capabilities {
             curves: BTreeSet::from([Curve::X25519MlKem768, Curve::X25519, Curve::P256, Curve::P384]),
             signature_schemes: tls.signature_schemes.into_iter().collect(),
             endpoint_names: true,
+            omits_alpn: true,
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
@@ -186,6 +189,7 @@ impl Capabilities {
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
         envoy.endpoint_names = false;
+        envoy.omits_alpn = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
         envoy.every_telemetry_format = true;

@@ -32,4 +32,3 @@ pub(crate) use parameters::{of_class, of_gateway};
 pub(crate) use process::RoutesToServices;
 pub use process::process_settings;
 pub(crate) use settings::{Effective, SettingsOf};
-pub(crate) use upstream_tls::UpstreamDefaults;

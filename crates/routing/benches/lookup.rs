@@ -148,6 +148,7 @@ fn port(routes: Vec<Arc<Route>>) -> Port {
             protocol: ListenerProtocol::Http,
             filters: ListenerFilters::default(),
             client_certificate: None,
+            backend_tls: None,
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),

@@ -10,6 +10,7 @@
 //! rules no request can reach).
 #![forbid(unsafe_code)]
 
+mod ambiguous;
 mod authority;
 mod by_header;
 mod by_listener;
@@ -39,6 +40,7 @@ mod table;
 mod takers;
 mod trace;
 
+pub use ambiguous::AmbiguousPath;
 pub use authority::{Authority, AuthorityError};
 pub use by_listener::ByListener;
 pub use candidate::Entry;

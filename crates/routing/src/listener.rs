@@ -11,7 +11,7 @@ use crate::table::{Hosted, Table};
 use crate::{HeaderSource, Request, Scheme};
 
 /// Makes of a rule, as a listener has it, what an engine needs to serve it. It may depend on the listener's
-/// identity, port, protocol and client certificate, and on route and rule: while these stay, its result is kept.
+/// identity, port, protocol and settings for backend TLS, and on route and rule: while these stay, its result is kept.
 pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T;
 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
@@ -19,6 +19,8 @@ pub struct ListenerTable<T> {
     listener: Arc<Listener>,
     hosts: Hosted<PathTable<T>>,
     calls: Hosted<CallTable<T>>,
+    /// How many routes have a protected rule.
+    protected_routes: usize,
 }
 
 /// The rule that takes a request.
@@ -66,7 +68,8 @@ impl<'t, T> Matched<'t, T> {
 impl<T> ListenerTable<T> {
     pub(crate) fn build(listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
         let (hosts, calls) = (Hosted::default(), Hosted::default());
-        let mut table = ListenerTable { listener: Arc::clone(listener), hosts, calls };
+        let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
+        let mut table = ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes };
         for route in &listener.routes {
             table.hosts.insert(listener.route_order, route, &entries(listener, route, compile));
         }
@@ -83,20 +86,27 @@ impl<T> ListenerTable<T> {
         let certificate = |listener: &Listener| listener.client_certificate.as_ref().map(Arc::as_ptr);
         let same_settings = old.port == listener.port
             && old.route_order == listener.route_order
+            && old.backend_tls == listener.backend_tls
             && certificate(old) == certificate(listener);
         if !same_settings || scheme(old) != scheme(listener) {
             return ListenerTable::build(listener, compile);
         }
         let mut hosts = self.hosts.clone();
         let Difference { gone, new } = listener.routes.since(&old.routes);
+        let protected_routes = self.protected_routes + count_protected(&new) - count_protected(&gone);
         gone.iter().for_each(|route| hosts.remove(route));
         let order = listener.route_order;
         new.iter().for_each(|route| hosts.insert(order, route, &entries(listener, route, compile)));
         let mut calls = self.calls.clone();
         let Difference { gone, new } = listener.grpc_routes.since(&old.grpc_routes);
+        let protected_routes = protected_routes + count_protected(&new) - count_protected(&gone);
         gone.iter().for_each(|route| calls.remove(route));
         new.iter().for_each(|route| calls.insert(order, route, &entries(listener, route, compile)));
-        ListenerTable { listener: Arc::clone(listener), hosts, calls }
+        ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes }
+    }
+
+    pub(crate) fn has_protected_rules(&self) -> bool {
+        self.protected_routes > 0
     }
 
     /// The listener.
@@ -134,6 +144,10 @@ impl<T> ListenerTable<T> {
     ) -> Option<&Hosted<CallTable<T>>> {
         (!self.listener.grpc_routes.is_empty() && request.is_call()).then_some(&self.calls)
     }
+}
+
+fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usize {
+    routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
 }
 
 /// The rules of a route, as a listener has them.
@@ -176,6 +190,7 @@ mod tests {
             protocol,
             filters: ListenerFilters::default(),
             client_certificate: None,
+            backend_tls: None,
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),

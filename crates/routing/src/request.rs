@@ -69,6 +69,11 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
         Request { method: preflight.method, promised: Promised::by(preflight), ..self }
     }
 
+    /// The same request for another path.
+    pub(crate) fn with_path<'p>(&'p self, path: &'p str) -> Request<'p, H> {
+        Request::new(self.host, path, self.query, self.method, self.headers)
+    }
+
     /// Whether it is a gRPC call.
     pub(crate) fn is_call(&self) -> bool {
         self.headers.values("content-type").next().is_some_and(is_grpc)

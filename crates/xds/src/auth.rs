@@ -29,6 +29,7 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Action, ExternalAuth, ListenerFilters, Rule};
 use sha2::{Digest, Sha256};
 
+use crate::ambiguous_paths;
 use crate::routes::Site;
 use crate::values::any;
 
@@ -75,14 +76,16 @@ pub(crate) fn place() -> HttpFilter {
 }
 
 /// The filters of a virtual host with these rules: those of its listener, which are on, then those of the rules, which are off.
-pub(crate) fn of_host<'r>(rules: impl Iterator<Item = &'r Rule>, site: &Site<'_>) -> Switches {
+pub(crate) fn of_host<'r>(rules: impl Iterator<Item = &'r Rule> + Clone, site: &Site<'_>) -> Switches {
     let ListenerFilters::Ask(asked) = &site.listener.filters else { return Switches::new() };
     let early = steps(asked.iter(), Asker::Listener, site).into_iter();
     let early = early.map(|(name, step)| (name, step.config, Some(step.on)));
+    let checks = rules.clone().any(Rule::is_protected).then(|| ambiguous_paths::in_chain(site.listener));
+    let checks = checks.into_iter().flatten().filter_map(|one| Some((one.name, one.typed_config?, None)));
     let late: BTreeMap<String, Step> = rules.flat_map(|rule| steps_of(rule, site)).collect();
     let late = late.into_iter().map(|(name, step)| (name, step.config, step.off));
     let (mut filters, mut switches) = (Vec::new(), Switches::new());
-    for (name, config, switch) in early.chain(late) {
+    for (name, config, switch) in early.chain(checks).chain(late) {
         switches.extend(switch.map(|switch| (name.clone(), switch)));
         filters.push(TypedExtensionConfig { name, typed_config: Some(config) });
     }

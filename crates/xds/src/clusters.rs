@@ -69,15 +69,19 @@ pub(crate) fn resource(
         }
     }
     let protocol = used.cluster.key.protocol;
-    if used.retries {
+    if used.retries || used.tls_defaults.is_some() {
         // To logs and metrics it is the same backend as without.
-        cluster.alt_stat_name = names::cluster(&used.cluster, used.client.as_deref(), false).to_string();
+        cluster.alt_stat_name =
+            names::cluster(&used.cluster, used.client.as_deref(), None, false).to_string();
     }
-    if let Some(mut options) = http_options(protocol, used.cluster.tls.is_some()) {
+    let wanted = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
+    // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
+    let negotiates = wanted.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
+    if let Some(mut options) = http_options(protocol, negotiates) {
         options.retry_policy = used.retries.then(usual_retries);
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
-    if let Some(wanted) = &used.cluster.tls {
+    if let Some(wanted) = &wanted {
         let system = &settings.system_authorities;
         let context = tls::upstream(wanted, used.client.as_deref(), offered(protocol), system);
         cluster.transport_socket = Some(transport_socket("envoy.transport_sockets.tls", &context));
@@ -104,6 +108,7 @@ pub fn static_cluster(
     let used = UsedCluster {
         cluster: Arc::clone(cluster),
         client,
+        tls_defaults: None,
         statistics: Statistics::default(),
         retries: false,
     };
@@ -165,11 +170,11 @@ fn origins(used: &UsedCluster) -> Vec<Origin> {
     std::iter::once(used.cluster.key.endpoints.origin.clone()).chain(policy).chain(client).collect()
 }
 
-fn http_options(protocol: UpstreamProtocol, tls: bool) -> Option<HttpProtocolOptions> {
+fn http_options(protocol: UpstreamProtocol, negotiates: bool) -> Option<HttpProtocolOptions> {
     let http1 = Http1ProtocolOptions { enable_trailers: true, ..Http1ProtocolOptions::default() };
     let http2 = Http2ProtocolOptions { allow_connect: true, ..Http2ProtocolOptions::default() };
     let chosen = match protocol {
-        UpstreamProtocol::Http1 if tls => UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
+        UpstreamProtocol::Http1 if negotiates => UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
             http_protocol_options: Some(http1),
             http2_protocol_options: Some(http2),
             ..AutoHttpConfig::default()

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod access_log;
+mod ambiguous_paths;
 mod auth;
 mod backends;
 mod bootstrap;

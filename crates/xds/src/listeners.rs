@@ -34,9 +34,11 @@ pub(crate) fn resource(
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> Option<Arc<Resource>> {
-    for sink in port.listeners.iter().flat_map(|listener| &listener.tuning.metric_sinks) {
-        // Its cluster is in the bootstrap; where it is comes by discovery.
-        upstreams.cluster(&sink.cluster, None);
+    for listener in &port.listeners {
+        for sink in &listener.tuning.metric_sinks {
+            // Its cluster is in the bootstrap; where it is comes by discovery.
+            upstreams.cluster(&sink.cluster, listener);
+        }
     }
     let name = names::listener(address);
     let real = SocketAddr::new(address.ip, address.port.checked_add(settings.port_offset)?);

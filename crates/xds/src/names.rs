@@ -5,8 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_model::{
-    BindAddress, Certificate, ClientMode, Cluster, EndpointsKey, Listener, ListenerId, Origin, Transport,
+    BackendTlsDefaults, BindAddress, Certificate, ClientMode, Cluster, EndpointsKey, Listener, ListenerId,
+    Origin, Transport,
 };
+use serde::Serialize;
+use sha2::{Digest, Sha256};
 
 /// A cluster without endpoints: what is sent there is answered with 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
@@ -58,16 +61,32 @@ pub(crate) fn endpoints(key: &EndpointsKey) -> Arc<str> {
     key.to_string().into()
 }
 
-/// A backend as it is spoken to by listeners that show a certificate to it, with a policy of retries or without.
-pub(crate) fn cluster(cluster: &Cluster, client: Option<&Certificate>, retries: bool) -> Arc<str> {
+/// A backend as it is spoken to by listeners with a client certificate and TLS defaults, with a policy of retries or without.
+pub(crate) fn cluster(
+    cluster: &Cluster,
+    client: Option<&Certificate>,
+    tls_defaults: Option<&BackendTlsDefaults>,
+    retries: bool,
+) -> Arc<str> {
     let mut name = cluster.key.to_string();
     if let Some(client) = client.filter(|_| cluster.tls.is_some()) {
         let _ = write!(name, "?client={}", client.origin());
+    }
+    if let Some(defaults) = tls_defaults {
+        let _ = write!(name, "?tls={}", digest(defaults));
     }
     if retries {
         name.push_str("?retries");
     }
     name.into()
+}
+
+/// A name for a part of the model that follows from its content.
+pub(crate) fn digest(part: &impl Serialize) -> String {
+    /// Enough that nobody can construct two parts with one name.
+    const BYTES: usize = 16;
+    let digest = Sha256::digest(serde_json::to_vec(part).unwrap_or_default());
+    digest.iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// All backends of a route, by their weights.

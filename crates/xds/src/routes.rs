@@ -25,8 +25,8 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use portcullis_model::{
-    Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Origin, Rule, Statistics,
-    WeightedBackend,
+    BackendTlsDefaults, Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Origin, Rule,
+    Statistics, WeightedBackend,
 };
 
 use crate::backends::Backends;
@@ -53,6 +53,8 @@ pub(crate) struct UsedCluster {
     pub(crate) cluster: Arc<Cluster>,
     /// The certificate that is shown to it.
     pub(crate) client: Option<Arc<Certificate>>,
+    /// The Gateway's defaults, if the cluster uses TLS.
+    pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
     /// What is counted of it.
     pub(crate) statistics: Statistics,
     /// Whether it has the policy of retries of rules that have none.
@@ -144,22 +146,24 @@ impl<'m> Upstreams<'m> {
         name.to_string()
     }
 
-    /// The name of a cluster as a listener that shows this certificate speaks to it.
-    pub(crate) fn cluster(&self, key: &ClusterKey, client: Option<&Arc<Certificate>>) -> String {
-        self.variant(key, client, false)
+    /// The name of a cluster with the client certificate and TLS defaults of a listener.
+    pub(crate) fn cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
+        self.variant(key, listener, false)
     }
 
-    fn variant(&self, key: &ClusterKey, client: Option<&Arc<Certificate>>, retries: bool) -> String {
+    fn variant(&self, key: &ClusterKey, listener: &Listener, retries: bool) -> String {
         let Some(cluster) = self.backends.model.clusters.get(key) else {
             self.lacks.set(true);
             return names::ABSENT.to_owned();
         };
         let own = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
-        let client = own.or(client);
-        let name = names::cluster(cluster, client.map(|client| &**client), retries);
+        let client = own.or(listener.client_certificate.as_ref());
+        let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
+        let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), retries);
         let shown = client.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
-        let used = UsedCluster { cluster: Arc::clone(cluster), client: shown, statistics, retries };
+        let used =
+            UsedCluster { cluster: Arc::clone(cluster), client: shown, tls_defaults, statistics, retries };
         self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
     }
@@ -188,11 +192,11 @@ pub(crate) struct Site<'m> {
 
 impl Site<'_> {
     pub(crate) fn cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.cluster(key, self.listener.client_certificate.as_ref())
+        self.upstreams.cluster(key, self.listener)
     }
 
     /// The same for the requests of a rule.
     fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
-        self.upstreams.variant(key, self.listener.client_certificate.as_ref(), retry::is_usual(rule))
+        self.upstreams.variant(key, self.listener, retry::is_usual(rule))
     }
 }

@@ -14,7 +14,7 @@ pub(crate) fn collector(
     listener: &Listener,
     upstreams: &Upstreams<'_>,
 ) -> (String, String) {
-    let cluster = upstreams.cluster(key, listener.client_certificate.as_ref());
+    let cluster = upstreams.cluster(key, listener);
     let origin = &key.endpoints.origin;
     (cluster, format!("{}.{}", origin.name, origin.namespace))
 }

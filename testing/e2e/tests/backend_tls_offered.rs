@@ -1,4 +1,4 @@
-//! What backends are offered by TLS, as the EnvoyProxy says that governs all Gateways: seen in the ClientHello, from both
+//! What backends are offered by TLS, as the EnvoyProxy says that governs a Gateway: seen in the ClientHello, from both
 //! engines.
 #![allow(
     clippy::unwrap_used,
@@ -7,6 +7,9 @@
     clippy::indexing_slicing,
     reason = "a test fails by panicking"
 )]
+
+#[path = "backend_tls_offered/per_gateway.rs"]
+mod per_gateway;
 
 use std::fs;
 use std::io::Read;

@@ -11,6 +11,8 @@
     reason = "a test fails by panicking"
 )]
 
+#[path = "differential/ambiguous_paths.rs"]
+mod ambiguous_paths;
 #[path = "differential/client.rs"]
 mod client;
 #[path = "differential/connections.rs"]

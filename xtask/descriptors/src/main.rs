@@ -20,7 +20,7 @@ const ROOTS: [&str; 7] = [
 ];
 
 /// The files with what we send, and with what users write in a bootstrap. What they import comes with them.
-const FILES: [&str; 41] = [
+const FILES: [&str; 43] = [
     "envoy/config/bootstrap/v3/bootstrap.proto",
     "envoy/config/cluster/v3/cluster.proto",
     "envoy/config/endpoint/v3/endpoint.proto",
@@ -37,10 +37,12 @@ const FILES: [&str; 41] = [
     "envoy/extensions/clusters/dns/v3/dns_cluster.proto",
     "envoy/extensions/common/matching/v3/extension_matcher.proto",
     "envoy/extensions/filters/common/matcher/action/v3/skip_action.proto",
+    "envoy/extensions/filters/http/composite/v3/composite.proto",
     "envoy/extensions/filters/http/ext_authz/v3/ext_authz.proto",
     "envoy/extensions/filters/http/filter_chain/v3/filter_chain.proto",
     "envoy/extensions/filters/http/grpc_stats/v3/config.proto",
     "envoy/extensions/filters/http/header_mutation/v3/header_mutation.proto",
+    "envoy/extensions/filters/http/lua/v3/lua.proto",
     "envoy/extensions/filters/http/router/v3/router.proto",
     "envoy/extensions/filters/http/set_filter_state/v3/set_filter_state.proto",
     "envoy/extensions/filters/listener/proxy_protocol/v3/proxy_protocol.proto",

@@ -25,8 +25,8 @@ object! {
         pub ecdh_curves as "ecdhCurves": Vec<Arc<str>>,
         /// Signature algorithms.
         pub signature_algorithms as "signatureAlgorithms": Vec<Arc<str>>,
-        /// Protocols to offer by ALPN.
-        pub alpn_protocols as "alpnProtocols": Vec<Arc<str>>,
+        /// Protocols to offer by ALPN; an empty list turns ALPN off.
+        pub alpn_protocols as "alpnProtocols": Option<Vec<Arc<str>>>,
         /// Fingerprints of the handshake to compute.
         pub fingerprints: Vec<TlsFingerprint>,
     }

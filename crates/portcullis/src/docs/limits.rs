@@ -5,6 +5,7 @@ mod input;
 use std::fmt::Write;
 use std::time::Duration;
 
+use portcullis_model::MAX_PATH_VARIANTS;
 use portcullis_proxy::{LimitValue, Limits, LogWriter};
 use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
 
@@ -20,8 +21,17 @@ pub(super) fn page() -> String {
         let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
     }
     page.push_str(&input::section());
+    page.push_str(&paths());
     page.push_str(&output());
     page
+}
+
+/// The fixed limit of the check for ambiguous paths.
+fn paths() -> String {
+    format!(
+        "\n## Paths\n\nOn a listener with a protected rule, a path with more than {MAX_PATH_VARIANTS} \
+         [variants](external-auth.md#ambiguous-paths) gets 400. This is fixed.\n"
+    )
 }
 
 /// The fixed limits of the log and of statuses.

@@ -324,7 +324,11 @@ impl Refused {
     pub(super) fn may_be_a_slip(&self) -> bool {
         !matches!(
             self.reason,
-            Reason::BadRequest | Reason::Misdirected | Reason::NoCertificate | Reason::FilterUnresolved
+            Reason::BadRequest
+                | Reason::AmbiguousPath
+                | Reason::Misdirected
+                | Reason::NoCertificate
+                | Reason::FilterUnresolved
         )
     }
 }

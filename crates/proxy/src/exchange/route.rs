@@ -91,6 +91,7 @@ impl<'s, 'h> Entrance<'s, 'h> {
 }
 
 const BAD: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
+const AMBIGUOUS: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
 
 fn text(bytes: &[u8]) -> Result<&str, ProxyError> {
     std::str::from_utf8(bytes).map_err(|_| BAD)
@@ -121,7 +122,12 @@ fn lookup<'s>(
     let preflight = announced.is_some();
     let matched = match announced {
         Some(matched) => matched,
-        None => listener.lookup(&request()?).ok_or(ProxyError::configuration(Reason::NoRule))?,
+        None => {
+            let request = request()?;
+            let matched = listener.lookup(&request).ok_or(ProxyError::configuration(Reason::NoRule))?;
+            listener.check_path(&request, matched.entry().rule()).map_err(|_| AMBIGUOUS)?;
+            matched
+        }
     };
     let routed = Routed { entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
     Ok((routed, changed(path)))

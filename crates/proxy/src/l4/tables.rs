@@ -6,6 +6,7 @@ use portcullis_model::{L4Route, Listener, ListenerChange, ListenerId, ListenerPr
 use portcullis_routing::{ByListener, L4Entry, L4Table, Scheme};
 
 use crate::tables::rule::Shares;
+use crate::upstream::GatewayTls;
 
 /// The listeners of a port that are below HTTP.
 #[derive(Clone, Default)]
@@ -35,8 +36,7 @@ impl L4Port {
             let below = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
             let served = below.map(|listener| {
                 let known = self.listeners.get(id);
-                let known =
-                    known.filter(|known| known.listener.client_certificate == listener.client_certificate);
+                let known = known.filter(|known| GatewayTls::of(&known.listener) == GatewayTls::of(listener));
                 let (routes, known) = (listener.protocol.l4_routes(), known.map(|known| &known.routes));
                 let routes = L4Table::build(routes, known, |route| compile(listener, route));
                 Arc::new(L4Listener { listener: Arc::clone(listener), routes })

@@ -12,7 +12,7 @@ use super::samples::samples;
 use super::{CompiledRule, Config, ServedPort};
 use crate::options::ProxyOptions;
 use crate::telemetry::{PortLogs, Sinks};
-use crate::upstream::{Cluster, EndpointSets, Identity};
+use crate::upstream::{Cluster, EndpointSets, GatewayTls};
 
 /// Addresses that serve the same port share its table.
 type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
@@ -87,8 +87,8 @@ impl Builder {
             preroutings: before.preroutings.update(&changes, &self.clusters),
             tls: before.tls.update(&changes, transport, self.port_offset),
             l4: before.l4.update(&changes, |listener, route| {
-                let identity = listener.client_certificate.as_ref().map(Identity::new);
-                Shares::compile(&route.backends, &self.clusters, identity.as_ref(), self.workers)
+                let gateway = GatewayTls::of(listener);
+                Shares::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
             quic: samples.speaks_quic(),
             clear: samples.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),

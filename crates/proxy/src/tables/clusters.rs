@@ -7,9 +7,9 @@ use std::sync::{Arc, Weak};
 use hashbrown::HashMap;
 use portcullis_model::{ClusterKey, Endpoints, EndpointsKey, Locality, Model, UpstreamProtocol, UpstreamTls};
 
-use crate::upstream::{Cluster, ClusterTargets, EndpointSet, EndpointSets, Identity, Targets, TlsClient};
+use crate::upstream::{Cluster, ClusterTargets, EndpointSet, EndpointSets, GatewayTls, Targets, TlsClient};
 
-/// The clusters that rules lead to: each once for every client certificate that is shown to it.
+/// The clusters that rules lead to: each once for every [`GatewayTls`] that it is used with.
 pub(crate) struct Clusters {
     by_backend: RefCell<HashMap<EndpointsKey, Vec<Held>, foldhash::fast::RandomState>>,
     targets: RefCell<Targets>,
@@ -32,7 +32,7 @@ struct Held {
     endpoints: Option<Arc<Endpoints>>,
     /// Shared with all that lead to the same endpoints.
     set: Arc<EndpointSet>,
-    identity: Option<Identity>,
+    gateway: GatewayTls,
     tls: Option<(Arc<UpstreamTls>, Arc<TlsClient>)>,
 }
 
@@ -65,11 +65,11 @@ impl Clusters {
         std::mem::take(&mut self.settled).into()
     }
 
-    /// The cluster of this name, as a listener with this client certificate speaks to it.
-    pub(super) fn cluster(&self, key: &ClusterKey, identity: Option<&Identity>) -> Arc<Cluster> {
+    /// The cluster of this name, as a listener with these TLS settings speaks to it.
+    pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
         let mut by_backend = self.by_backend.borrow_mut();
         let variants = by_backend.entry_ref(&key.endpoints).or_default();
-        let is_it = |held: &&Held| held.protocol == key.protocol && held.identity.as_ref() == identity;
+        let is_it = |held: &&Held| held.protocol == key.protocol && held.gateway == *gateway;
         if let Some(cluster) = variants.iter().filter(is_it).find_map(|held| held.cluster.upgrade()) {
             return cluster;
         }
@@ -80,7 +80,7 @@ impl Clusters {
             wanted: self.model.clusters.get(key).cloned(),
             endpoints: self.model.endpoints.get(&key.endpoints).cloned(),
             set: self.sets.of(&key.endpoints),
-            identity: identity.cloned(),
+            gateway: gateway.clone(),
             tls: None,
         };
         held.settle(&self.at, &mut self.targets.borrow_mut());
@@ -146,10 +146,9 @@ impl Held {
             (Some(tls), Some(known)) if Arc::ptr_eq(&known.0, tls) => Some(known),
             (Some(tls), _) => {
                 let backend = &wanted.key.endpoints;
-                let client =
-                    TlsClient::new(tls, self.protocol, self.identity.as_ref()).inspect_err(|error| {
-                        tracing::error!(%backend, policy = %tls.origin, %error, "TLS cannot be set up");
-                    });
+                let client = TlsClient::new(tls, self.protocol, &self.gateway).inspect_err(|error| {
+                    tracing::error!(%backend, policy = %tls.origin, %error, "TLS cannot be set up");
+                });
                 Some((Arc::clone(tls), Arc::new(client.ok()?)))
             }
         };

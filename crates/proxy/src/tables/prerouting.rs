@@ -6,7 +6,7 @@ use portcullis_routing::ByListener;
 use super::clusters::Clusters;
 use super::rule::{CompiledAsk, Refusal};
 use crate::reason::Reason;
-use crate::upstream::Identity;
+use crate::upstream::GatewayTls;
 
 /// The filters of a listener, with everything settled that does not depend on the request.
 #[derive(Debug)]
@@ -46,11 +46,10 @@ impl Preroutings {
 
 impl Prerouting {
     fn compile(listener: &Listener, clusters: &Clusters) -> Prerouting {
-        let identity = listener.client_certificate.as_ref().map(Identity::new);
+        let gateway = GatewayTls::of(listener);
         match &listener.filters {
             ListenerFilters::Ask(auths) => {
-                let asks =
-                    auths.iter().map(|auth| CompiledAsk::compile(auth, None, clusters, identity.as_ref()));
+                let asks = auths.iter().map(|auth| CompiledAsk::compile(auth, None, clusters, &gateway));
                 // What cannot be asked cannot let anything pass.
                 let refusal = Refusal { status: 500, reason: Reason::FilterUnresolved };
                 asks.collect::<Option<_>>().map_or(Prerouting::Fail(refusal), Prerouting::Ask)

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use super::clusters::Clusters;
 use crate::filters::{CompiledAuth, CompiledRedirect, Filters};
 use crate::reason::Reason;
-use crate::upstream::{Cluster, Identity, PinnedConnections};
+use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 
 /// A rule of one listener, with everything settled that does not depend on the request.
 #[derive(Debug)]
@@ -118,10 +118,9 @@ impl CompiledRule {
         workers: usize,
     ) -> CompiledRule {
         let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // below HTTP there are no rules
-        let identity = listener.client_certificate.as_ref().map(Identity::new);
+        let gateway = GatewayTls::of(listener);
         let request_timeout = rule.timeouts.request;
-        let asks =
-            rule.auths().map(|auth| CompiledAsk::compile(auth, request_timeout, clusters, identity.as_ref()));
+        let asks = rule.auths().map(|auth| CompiledAsk::compile(auth, request_timeout, clusters, &gateway));
         let asks: Option<Box<[CompiledAsk]>> = asks.collect();
         let asks_none = asks.is_none();
         CompiledRule {
@@ -134,17 +133,14 @@ impl CompiledRule {
             asks: asks.unwrap_or_default(),
             mirrors: rule
                 .mirrors()
-                .map(|mirror| CompiledMirror::compile(mirror, clusters, identity.as_ref()))
+                .map(|mirror| CompiledMirror::compile(mirror, clusters, &gateway))
                 .collect(),
             action: match &rule.action {
                 // What cannot be asked cannot let anything pass.
                 _ if asks_none => CompiledAction::Fail(Refusal { status: 500, reason: Reason::RuleInvalid }),
-                Action::Forward(forward) => CompiledAction::Forward(Shares::compile(
-                    &forward.backends,
-                    clusters,
-                    identity.as_ref(),
-                    workers,
-                )),
+                Action::Forward(forward) => {
+                    CompiledAction::Forward(Shares::compile(&forward.backends, clusters, &gateway, workers))
+                }
                 Action::Redirect(redirect) => {
                     match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
                         Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
@@ -166,19 +162,19 @@ impl CompiledAsk {
         auth: &ExternalAuth,
         request_timeout: Option<Duration>,
         clusters: &Clusters,
-        identity: Option<&Identity>,
+        gateway: &GatewayTls,
     ) -> Option<CompiledAsk> {
         Some(CompiledAsk {
             filter: CompiledAuth::compile(auth).ok()?,
             treatment: Treatment { request_timeout, ..Treatment::default() },
-            backend: Backend::plain(&auth.cluster, clusters, identity),
+            backend: Backend::plain(&auth.cluster, clusters, gateway),
         })
     }
 }
 
 impl CompiledMirror {
-    fn compile(mirror: &Mirror, clusters: &Clusters, identity: Option<&Identity>) -> Arc<CompiledMirror> {
-        let backend = Backend::plain(&mirror.cluster, clusters, identity);
+    fn compile(mirror: &Mirror, clusters: &Clusters, gateway: &GatewayTls) -> Arc<CompiledMirror> {
+        let backend = Backend::plain(&mirror.cluster, clusters, gateway);
         Arc::new(CompiledMirror { share: mirror.share, treatment: Treatment::default(), backend })
     }
 }
@@ -191,18 +187,18 @@ impl From<&Failure> for Refusal {
 
 impl Backend {
     /// A cluster, without filters.
-    pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, identity: Option<&Identity>) -> Backend {
+    pub(crate) fn plain(key: &ClusterKey, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
         Backend {
             filters: Filters::default(),
-            target: CompiledTarget::Cluster(clusters.cluster(key, identity)),
+            target: CompiledTarget::Cluster(clusters.cluster(key, gateway)),
         }
     }
 
-    fn compile(backend: &WeightedBackend, clusters: &Clusters, identity: Option<&Identity>) -> Backend {
+    fn compile(backend: &WeightedBackend, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
         Backend {
             filters: Filters::compile(&backend.filters),
             target: match &backend.target {
-                Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, identity)),
+                Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway)),
                 Target::Fail(failure) => CompiledTarget::Fail(failure.into()),
             },
         }
@@ -213,12 +209,12 @@ impl Shares {
     pub(crate) fn compile(
         backends: &[WeightedBackend],
         clusters: &Clusters,
-        identity: Option<&Identity>,
+        gateway: &GatewayTls,
         workers: usize,
     ) -> Shares {
         let weighted = backends.iter().filter(|backend| backend.weight > 0);
         let compiled = |backend: &WeightedBackend| {
-            (Backend::compile(backend, clusters, identity), u64::from(backend.weight))
+            (Backend::compile(backend, clusters, gateway), u64::from(backend.weight))
         };
         let (backends, weights): (Vec<Backend>, Vec<u64>) = weighted.map(compiled).unzip();
         Shares::new(backends, &weights, workers)

@@ -57,6 +57,7 @@ mod tests {
             protocol,
             filters: Default::default(),
             client_certificate: None,
+            backend_tls: None,
             route_order: Default::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),

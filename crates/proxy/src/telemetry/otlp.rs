@@ -23,7 +23,7 @@ use super::logs::{HOSTNAME, Values};
 use crate::grpc;
 use crate::tables::Clusters;
 use crate::tables::rule::Backend;
-use crate::upstream::Identity;
+use crate::upstream::GatewayTls;
 use crate::worker::Worker;
 use messages::{Export, KeyValue, LogRecord, OfResource, OfScope, Resource, Scope};
 
@@ -73,8 +73,8 @@ impl Collector {
             resource.entry(name.into()).or_insert_with(|| value.into());
         }
         let attributes = resource.iter().map(|(name, value)| KeyValue::new(name, &**value)).collect();
-        let identity = listener.client_certificate.as_ref().map(Identity::new);
-        let backend = Backend::plain(cluster, clusters, identity.as_ref());
+        let gateway = GatewayTls::of(listener);
+        let backend = Backend::plain(cluster, clusters, &gateway);
         Some(Arc::new(Collector {
             backend,
             head,

@@ -69,6 +69,7 @@ mod tests {
             protocol,
             filters: ListenerFilters::default(),
             client_certificate: None,
+            backend_tls: None,
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),

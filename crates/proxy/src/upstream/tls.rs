@@ -1,7 +1,7 @@
-//! TLS towards endpoints: one set of settings for each backend and client certificate, so that sessions resume
+//! TLS towards endpoints: one set of settings for each backend and `GatewayTls`, so that sessions resume
 //! only where they began.
 
-mod identity;
+mod gateway;
 mod names;
 mod system;
 mod verifier;
@@ -17,7 +17,7 @@ use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::sign::SingleCertAndKey;
 use tokio_rustls::TlsConnector;
 
-pub(crate) use identity::Identity;
+pub(crate) use gateway::GatewayTls;
 
 use self::names::Names;
 use self::verifier::Verifier;
@@ -53,10 +53,11 @@ pub(crate) enum SetUpError {
 
 impl TlsClient {
     pub(crate) fn new(
-        tls: &Arc<UpstreamTls>,
+        tls: &UpstreamTls,
         protocol: UpstreamProtocol,
-        identity: Option<&Identity>,
+        gateway: &GatewayTls,
     ) -> Result<TlsClient, SetUpError> {
+        let tls = &Arc::new(tls.with_defaults(gateway.defaults.as_deref()));
         let names = Names::new(&tls.server_name)?;
         let groups = tls.options.curves.iter().map(|curve| config::group_of(*curve));
         let provider = Arc::new(CryptoProvider {
@@ -69,7 +70,7 @@ impl TlsClient {
             .with_protocol_versions(config::versions(&tls.options))?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
-        let certificate = tls.identity.as_deref().or(identity.map(Identity::certificate));
+        let certificate = tls.identity.as_deref().or(gateway.certificate.as_deref());
         let mut config = match certificate {
             Some(certificate) => {
                 let shown = SingleCertAndKey::from((**certificate.certified_key()).clone());

@@ -84,6 +84,7 @@ pub(crate) fn model() -> Arc<Model> {
         protocol: ListenerProtocol::Http,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),

@@ -16,7 +16,6 @@ use crate::causes::{
     Cause, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN, POLICY_CA_KIND, POLICY_CA_REF, POLICY_INVALID,
     POLICY_NO_CA,
 };
-use crate::envoy_proxy::UpstreamDefaults;
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::origin::origin;
@@ -49,11 +48,7 @@ impl Query for Meaning {
         let mut reader = Reader { view, policy: &self.policy, meaning: PolicyMeaning::default() };
         let tls = reader.read(&policy.spec);
         let mut meaning = reader.meaning;
-        let defaults = view.get(&UpstreamDefaults);
-        let capabilities = &view.engine().capabilities;
-        meaning.tls = tls
-            .filter(|_| meaning.refusals.is_empty())
-            .map(|tls| defaults.beneath(tls, &policy.spec.options, capabilities));
+        meaning.tls = tls.filter(|_| meaning.refusals.is_empty()).map(Arc::new);
         meaning
     }
 }
@@ -79,6 +74,7 @@ impl Reader<'_> {
             names,
             trust: trust?,
             options: options?,
+            inherits: tls_options::of_backend::inherited(&spec.options),
             alpn: None,
             identity: None,
         })

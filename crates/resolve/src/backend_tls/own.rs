@@ -10,16 +10,16 @@ use portcullis_api::backend::{Backend, BackendTls, BackendType};
 use portcullis_api::backend_tls_policy::WellKnownCaCertificates;
 use portcullis_api::hostname::PreciseHostname;
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{Alpn, Certificate, Hostname, Trust, UpstreamName, UpstreamTls};
+use portcullis_model::{Alpn, Certificate, Hostname, InheritedTls, Trust, UpstreamName, UpstreamTls};
 
 use super::meaning::{Meaning, given};
 use super::targets::governing;
 use crate::backends::address;
 use crate::causes::{
-    BACKEND_TLS_INVALID, BACKEND_TLS_NO_EFFECT, BACKEND_TLS_UNCHECKED, LISTENER_OPTION_DROPPED,
+    BACKEND_ALPN_ALWAYS, BACKEND_TLS_INVALID, BACKEND_TLS_NO_EFFECT, BACKEND_TLS_UNCHECKED,
+    LISTENER_OPTION_DROPPED,
 };
 use crate::certificates::certificate;
-use crate::envoy_proxy::UpstreamDefaults;
 use crate::finding::Finding;
 use crate::grants::Referrer;
 use crate::memo::Query;
@@ -86,9 +86,8 @@ impl Reader<'_> {
         let policy = policy.and_then(|policy| self.view.backend_tls_policy(&policy));
         let said = of_backend::merged(tls, policy.as_ref().map(|policy| &policy.spec.options));
         let options = self.options(&said);
-        let own = UpstreamTls { options: options?, alpn, identity, ..proof? };
-        let defaults = self.view.get(&UpstreamDefaults);
-        Some(defaults.beneath(own, &said, &self.view.engine().capabilities))
+        let inherits = of_backend::inherited(&said);
+        Some(Arc::new(UpstreamTls { options: options?, inherits, alpn, identity, ..proof? }))
     }
 
     fn fail(&mut self, field: &str, message: impl Into<String>) {
@@ -111,6 +110,7 @@ impl Reader<'_> {
             names: Vec::new(),
             trust: trust?,
             options: portcullis_model::TlsOptions::default(),
+            inherits: InheritedTls::default(),
             alpn: None,
             identity: None,
         })
@@ -185,6 +185,8 @@ impl Reader<'_> {
             let message = format!("left out, since the engine lacks it: {}", others.join(", "));
             let path = self.path.field("alpnProtocols");
             self.findings.push(Finding::new(&LISTENER_OPTION_DROPPED, path, message));
+        } else if spoken.is_empty() && !self.view.engine().capabilities.omits_alpn {
+            self.findings.push(Finding::plain(&BACKEND_ALPN_ALWAYS, self.path.field("alpnProtocols")));
         }
         Some(spoken)
     }

@@ -51,8 +51,7 @@ const OF_PROXIES: &[&str] = &[
 /// What becomes of each field on the native engine, where it serves within the controller's process.
 pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     let effect = |path: &str| match path {
-        "backendTLS.clientCertificateRef"
-        | "ipFamily"
+        "ipFamily"
         | "mergeGateways"
         | "mergeType"
         | "preserveRouteOrder"
@@ -66,7 +65,8 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         }
         "backendTLS.fingerprints" => FieldEffect::NotYet,
         "routingType" => FieldEffect::OfProcess,
-        path if path.starts_with("backendTLS.") || OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
+        path if path.starts_with("backendTLS.") => FieldEffect::Takes,
+        path if OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
         // Who checks the health of endpoints are policies.
         "geoIP" | "telemetry.healthCheckLog" => FieldEffect::ForPolicies,
         "mergeBackends" => FieldEffect::Always,

@@ -8,7 +8,7 @@ use portcullis_store::Store;
 
 use super::process::OfProcess;
 use super::settings::Governing;
-use super::{collectors, tracing};
+use super::{collectors, tracing, upstream_tls};
 use crate::backends::{ClusterOf, EndpointsOf, Speech};
 use crate::engine::Engine;
 use crate::memo::Memo;
@@ -45,11 +45,14 @@ fn service(view: &View<'_>, governing: &Governing, sink: &OpenTelemetryMetrics) 
 
 /// The same, with how they are reached.
 pub(crate) fn metric_collectors(view: &View<'_>, governing: &Governing) -> Vec<MetricCollector> {
+    let defaults = upstream_tls::defaults(&governing.spec, &view.engine().capabilities);
     let collector = |sink: MetricSink| {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
         let is_name = |address: &EndpointAddress| matches!(address, EndpointAddress::Name { .. });
         let named = endpoints.endpoints.iter().any(|endpoint| is_name(&endpoint.address));
-        let cluster = Arc::clone(&*view.get(&ClusterOf { key: sink.cluster.clone() }));
+        let own = view.get(&ClusterOf { key: sink.cluster.clone() });
+        let tls = own.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
+        let cluster = Arc::new(Cluster { key: own.key.clone(), tls });
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
     of(view, governing).into_iter().map(collector).collect()

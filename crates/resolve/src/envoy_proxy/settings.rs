@@ -6,10 +6,10 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily, MergeType};
 use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{Object, ObjectKey};
-use portcullis_model::{AccessLog, ClusterKey, RouteOrder, Tuning};
+use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, RouteOrder, Tuning};
 
 use super::parameters::of_gateway;
-use super::{access_logs, tuning};
+use super::{access_logs, tuning, upstream_tls};
 use crate::gateway_classes::Class;
 use crate::memo::Query;
 use crate::view::View;
@@ -91,6 +91,8 @@ pub(crate) struct Settings {
     ip_family: Option<IpFamily>,
     /// The certificate for backends that ask for one, and the EnvoyProxy that names it.
     pub(crate) client_certificate: Option<(ObjectKey, SecretObjectRef)>,
+    /// Its defaults for TLS to backends.
+    pub(crate) backend_tls: Option<Arc<BackendTlsDefaults>>,
     /// What is logged of its requests, connections and flows.
     pub(crate) access_logs: Arc<[AccessLog]>,
     /// What proxies do beside serving.
@@ -111,6 +113,7 @@ impl Query for SettingsOf {
                 _ => RouteOrder::BySpecificity,
             },
             ip_family: spec.ip_family.clone(),
+            backend_tls: upstream_tls::defaults(spec, &view.engine().capabilities),
             access_logs: access_logs::of(view, governing),
             tuning: tuning::of(view, &self.gateway, governing),
             client_certificate: certificate.map(|reference| (governing.proxy.clone(), reference)),

@@ -102,6 +102,7 @@ impl Query for ServedListener {
                 .as_ref()
                 .and_then(|one| one.as_ref().ok())
                 .cloned(),
+            backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
             tuning: Arc::clone(&settings.tuning),

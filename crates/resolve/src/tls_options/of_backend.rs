@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_api::backend::{BackendTls, TlsVersion};
 use portcullis_api::envoy_proxy::upstream_tls::UpstreamTls;
-use portcullis_model::{Alpn, Named};
+use portcullis_model::{Alpn, InheritedTls, Named};
 
 use super::PREFIXES;
 use super::names::{CIPHERS, CURVES, MAXIMUM, MINIMUM, SIGNATURES};
@@ -76,18 +76,14 @@ pub(crate) fn of_proxy(tls: &UpstreamTls) -> Written {
     written(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
 }
 
-/// Options and those of an EnvoyProxy that they say nothing of; the versions are one thing.
-pub(crate) fn with_defaults(options: &Written, defaults: &Written) -> Written {
-    let of_versions = [MINIMUM, MAXIMUM];
-    let is_said = |option: &str| match of_versions.contains(&option) {
-        true => of_versions.iter().any(|option| says(options, option)),
-        false => says(options, option),
-    };
-    let lacking = FIELDS.iter().map(|(_, option)| *option).filter(|option| !is_said(option));
-    let added = lacking.filter_map(|option| defaults.get_key_value(key(option).as_str()));
-    let mut options = options.clone();
-    options.extend(added.map(|(key, value)| (key.clone(), value.clone())));
-    options
+/// What a backend with these options takes from a Gateway's defaults. Setting either version sets both.
+pub(crate) fn inherited(options: &Written) -> InheritedTls {
+    InheritedTls {
+        versions: !says(options, MINIMUM) && !says(options, MAXIMUM),
+        cipher_suites: !says(options, CIPHERS),
+        curves: !says(options, CURVES),
+        signature_schemes: !says(options, SIGNATURES),
+    }
 }
 
 fn says(options: &Written, option: &str) -> bool {

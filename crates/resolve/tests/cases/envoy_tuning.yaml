@@ -297,7 +297,7 @@ given:
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 443}]}]}
 expect:
   EnvoyProxy/p: {findings: []}
-  model: {backend options: {"app:443": {alpn: [H2], versions: [V1_3, V1_3], curves: [P384], signatures: [EcdsaSecp384r1Sha384]}}}
+  model: {backend options: {"gw/web to app:443": {alpn: [H2], versions: [V1_3, V1_3], curves: [P384], signatures: [EcdsaSecp384r1Sha384]}}}
 then:
   # The versions are one thing: what a policy says of one is not mixed with what the EnvoyProxy says of the other.
   - given:
@@ -305,9 +305,36 @@ then:
         targetRefs: [{group: "", kind: Service, name: app}]
         validation: {hostname: app.test, caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]}
         options: {portcullis.dev/maximumVersion: TLSv1_2}
-    expect: {model: {backend options: {"app:443": {versions: [V1_2, V1_2], curves: [P384]}}}}
+    expect: {model: {backend options: {"gw/web to app:443": {versions: [V1_2, V1_2], curves: [P384]}}}}
   - given: [{EnvoyProxy: p, backendTLS: {ciphers: [ECDHE-RSA-AES128-GCM-SHA256, NONE], fingerprints: [JA3]}}]
     expect: {GatewayClass/tuned: {Accepted: False/InvalidParameters ~ backendTLS.ciphers ~ NONE}}
+---
+name: backendTLS holds for its Gateway, whatever other Gateways share the route
+given:
+  - {EnvoyProxy: p, backendTLS: {minVersion: "1.3", alpnProtocols: []}}
+  - Gateway: gw
+    infrastructure: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: p}}
+    listeners: [{name: web, port: 80, protocol: HTTP}]
+  - {Gateway: gx, listeners: [{name: web, port: 81, protocol: HTTP}]}
+  - Backend: app
+    endpoints: [{ip: {address: 10.2.0.1, port: 443}}]
+    tls: {wellKnownCACertificates: System, sni: app.test, ecdhCurves: [P-256]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}, {name: gx}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: app}]}]}
+expect:
+  model:
+    backend options:
+      gw/web to app: {alpn: [], versions: [V1_3, V1_3], curves: [P256]}
+      gx/web to app: {alpn: null, versions: [V1_2, V1_3], curves: [P256]}
+---
+name: Envoy cannot omit ALPN, and a warning says so
+engine: [envoy]
+given:
+  - {EnvoyProxy: p, backendTLS: {alpnProtocols: []}}
+  - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
+  - {Backend: app, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {wellKnownCACertificates: System, sni: app.test, alpnProtocols: []}}
+expect:
+  EnvoyProxy/p: {findings: [PC0613]}
+  Backend/app: {findings: [PC0613]}
 ---
 name: formats of telemetry that Envoy alone has are named
 given:

@@ -29,11 +29,12 @@ fn an_update_is_a_rebuild() {
     let edits = prop::collection::vec(universe::edit(), 1..EDITS);
     let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2]);
     let result = runner.run(&(edits, kind), |(edits, kind)| {
-        let engine = match kind {
+        let mut engine = match kind {
             0 => Engine::native_from_files(),
             1 => cluster(),
             _ => Engine { placement: Placement::Fleets, ..Engine::native_from_files() },
         };
+        engine.capabilities.omits_alpn = false; // as on Envoy: it adds a warning and changes nothing else
         let mut reached = reached.borrow_mut();
         agreement::follow(&engine, &edits, |store, resolved| reached.note(store, resolved))
             .map_err(TestCaseError::fail)

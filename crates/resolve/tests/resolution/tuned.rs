@@ -41,21 +41,25 @@ fn log_service(service: &LogService) -> String {
     format!("{kind} of {} to {}", service.name, named_backend(&service.cluster.endpoints))
 }
 
-/// `name:port: {alpn, versions, ciphers, curves, signatures}`, each a list of the model's names.
+/// `owner/listener to name:port: {alpn, versions, ciphers, curves, signatures}`, each a list of the model's names.
 pub(super) fn backend_options(model: &Model) -> Map<String, Value> {
     fn names<T: std::fmt::Debug>(list: &[T]) -> Vec<String> {
         list.iter().map(|name| format!("{name:?}")).collect()
     }
     let clusters = model.clusters.values().filter_map(|cluster| Some((cluster, cluster.tls.as_ref()?)));
-    let told = clusters.map(|(cluster, tls)| {
+    let clusters: Vec<_> = clusters.collect();
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let pairs = listeners.flat_map(|listener| clusters.iter().map(move |cluster| (listener, cluster)));
+    let told = pairs.map(|(listener, (cluster, tls))| {
+        let tls = tls.with_defaults(listener.backend_tls.as_deref());
         let told = json!({
-            "alpn": names(tls.alpn.as_deref().unwrap_or_default()),
+            "alpn": tls.alpn.as_deref().map(names),
             "versions": names(&[tls.options.min_version, tls.options.max_version]),
             "ciphers": names(&tls.options.cipher_suites),
             "curves": names(&tls.options.curves),
             "signatures": names(&tls.options.signature_schemes),
         });
-        (named_backend(&cluster.key.endpoints), told)
+        (format!("{} to {}", listener_name(&listener.id), named_backend(&cluster.key.endpoints)), told)
     });
     told.collect()
 }

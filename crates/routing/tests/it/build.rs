@@ -104,6 +104,7 @@ pub(crate) fn listener_of(
         protocol,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),

@@ -11,9 +11,9 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use portcullis_model::{FilterMove, FilterPlace, Listener};
 
 use crate::access_log::{self, Site};
-use crate::auth;
 use crate::routes::Upstreams;
 use crate::values::{any, boolean};
+use crate::{ambiguous_paths, auth};
 
 /// Envoy's names for the kinds of filters that there are.
 const HEADER_MUTATION: &str = "envoy.filters.http.header_mutation";
@@ -30,7 +30,7 @@ pub(super) fn of(
     upstreams: &Upstreams<'_>,
 ) -> Vec<HttpFilter> {
     let mutations = announcement.into_iter().map(|filter| (HEADER_MUTATION, filter));
-    let asking = [(EXT_AUTHZ, auth::place())];
+    let asking = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, auth::place())];
     let counts = listeners.iter().any(|listener| listener.tuning.statistics.calls);
     let statistics = counts.then(|| (GRPC_STATS, calls()));
     let mut filters: Vec<Placed> = mutations.chain(asking).chain(statistics).collect();

@@ -41,7 +41,7 @@ pub(super) fn connections(
     let shares = route.backends.iter().filter(|backend| backend.weight > 0);
     let clusters = shares.map(|backend| {
         let name = match &backend.target {
-            Target::Cluster(key) => upstreams.cluster(key, listener.client_certificate.as_ref()),
+            Target::Cluster(key) => upstreams.cluster(key, listener),
             Target::Fail(_) => names::ABSENT.to_owned(),
         };
         ClusterWeight { name, weight: backend.weight, metadata_match: None }

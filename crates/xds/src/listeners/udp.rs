@@ -67,7 +67,7 @@ fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> S
     match &*shares {
         [] => names::ABSENT.to_owned(),
         [only] => match &only.target {
-            Target::Cluster(key) => upstreams.cluster(key, listener.client_certificate.as_ref()),
+            Target::Cluster(key) => upstreams.cluster(key, listener),
             Target::Fail(_) => names::ABSENT.to_owned(),
         },
         several => upstreams.shared(&route.origin, several),

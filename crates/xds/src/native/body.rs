@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use cluster::{ClusterBody, TrustBody, UpstreamTlsBody};
+pub(super) use cluster::{ClusterBody, ListenerDefaults, TrustBody, UpstreamTlsBody};
 pub(super) use listener::{ClientsBody, ListenerBody, ProtocolBody, ServerBody};
 pub(super) use route::{Carries, RouteBody};
 pub(super) use secret::{Secret, SecretBody};

@@ -10,6 +10,8 @@ use portcullis_model::{
     WeightedBackend,
 };
 
+mod backend_tls;
+
 use super::NativeTranslator;
 use crate::resource::{ENCODED, ResourceType, Snapshot};
 
@@ -62,6 +64,7 @@ fn listener(routes: Vec<Arc<Route>>) -> Arc<Listener> {
         protocol: ListenerProtocol::Http,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::new([]),
         tuning: Arc::default(),

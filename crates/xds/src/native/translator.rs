@@ -10,7 +10,7 @@ use portcullis_model::{
     CaSet, Certificate, Cluster, ClusterKey, Endpoints, EndpointsKey, Listener, Model, Trust,
 };
 
-use super::body::{ClusterBody, Reference, Secret, SecretBody};
+use super::body::{ClusterBody, ListenerDefaults, Reference, Secret, SecretBody};
 use super::cbor;
 use crate::names;
 use crate::resource::{Resource, ResourceType, Snapshot};
@@ -26,6 +26,8 @@ pub struct NativeTranslator {
     model: Arc<Model>,
     pub(super) snapshot: Snapshot,
     served: Served,
+    /// What the bodies of `clusters` were made with.
+    tls_defaults: ListenerDefaults,
     clusters: BTreeMap<ClusterKey, Made<Cluster, ClusterBody>>,
     endpoints: BTreeMap<EndpointsKey, Made<Endpoints, Arc<Endpoints>>>,
     secrets: BTreeMap<Reference, (Secret, Arc<Resource>)>,
@@ -45,11 +47,26 @@ impl NativeTranslator {
             for (kind, resources) in self.served.resources() {
                 self.snapshot.renew(kind, resources);
             }
+            self.follow_tls_defaults();
         }
         self.model = Arc::clone(model);
         self.upstreams(model);
         self.secrets();
         &self.snapshot
+    }
+
+    /// Has clusters encoded again if the listeners' TLS defaults have changed.
+    fn follow_tls_defaults(&mut self) {
+        let mut distinct = ListenerDefaults::new();
+        for listener in self.served.listeners() {
+            if !distinct.contains(&listener.backend_tls) {
+                distinct.push(listener.backend_tls.clone());
+            }
+        }
+        if distinct != self.tls_defaults {
+            self.clusters.retain(|_, made| made.source.tls.is_none());
+            self.tls_defaults = distinct;
+        }
     }
 
     /// The clusters that are led to, and where they are.
@@ -58,8 +75,12 @@ impl NativeTranslator {
         for key in self.served.clusters() {
             let Some(cluster) = model.clusters.get(key) else { continue };
             let known = self.clusters.remove(key);
-            let made =
-                Made::anew(known, cluster, || ClusterBody::of(cluster), |body| resource(cluster, body));
+            let made = Made::anew(
+                known,
+                cluster,
+                || ClusterBody::of(cluster, &self.tls_defaults),
+                |body| resource(cluster, body),
+            );
             clusters.insert(key.clone(), made);
             let key = &key.endpoints;
             let Some(there) = model.endpoints.get(key).filter(|_| !endpoints.contains_key(key)) else {

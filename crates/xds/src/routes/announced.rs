@@ -22,7 +22,10 @@ pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
         let (earlier, rest) = ordered.split_at(index);
         let Some((announced, later)) = rest.split_first() else { return Vec::new() };
         match answering(announced.rule) {
-            Some(cors) => cors::preflights(cors, announced.matched, &rule::name(announced)),
+            Some(cors) => {
+                let routes = cors::preflights(cors, announced.matched, &rule::name(announced));
+                routes.into_iter().map(|route| rule::exempt(route, site)).collect()
+            }
             None => plain(earlier, announced, later, site),
         }
     });
@@ -76,7 +79,7 @@ fn plain(
             }
         }
         if !all_are_taken {
-            narrow(rule::catching(404), None);
+            narrow(rule::not_found(site), None);
         }
     }
     routes

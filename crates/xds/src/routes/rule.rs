@@ -15,17 +15,23 @@ use super::headers::HeaderChanges;
 use super::matching::{self, route_match};
 use super::shape::{Action, Route};
 use super::{Site, cors, mirror, paths, redirect, retry, split};
-use crate::auth;
 use crate::names;
 use crate::values::{duration, number};
+use crate::{ambiguous_paths, auth};
 
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
     let rule = &**ordered.rule;
     let matched = route_match(ordered.matched);
     let typed_per_filter_config = auth::of_rule(rule, site);
-    let base =
-        Route { name: name(ordered), r#match: Some(matched), typed_per_filter_config, ..Route::default() };
+    let metadata = ambiguous_paths::of_rule(rule, site.listener);
+    let base = Route {
+        name: name(ordered),
+        r#match: Some(matched),
+        metadata,
+        typed_per_filter_config,
+        ..Route::default()
+    };
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![answering(base, failure.status)],
         portcullis_model::Action::Redirect(target) => {
@@ -51,6 +57,16 @@ pub(super) fn name(ordered: &Ordered<'_>) -> String {
 /// What answers every request with a status.
 pub(super) fn catching(status: u16) -> Route {
     answering(Route { r#match: Some(matching::everything()), ..Route::default() }, status)
+}
+
+/// The response to requests that no rule takes.
+pub(super) fn not_found(site: &Site<'_>) -> Route {
+    exempt(catching(404), site)
+}
+
+/// A route that serves no rule, so that the spelling of its requests' paths is not checked.
+pub(super) fn exempt(route: Route, site: &Site<'_>) -> Route {
+    Route { metadata: ambiguous_paths::exempt(site.listener), ..route }
 }
 
 fn answering(route: Route, status: u16) -> Route {

@@ -15,6 +15,7 @@ use envoy_types::pb::google::protobuf::{Any, BoolValue};
 
 use prost::bytes::Bytes;
 
+use crate::ambiguous_paths::Metadata;
 use crate::values::encoded_as;
 pub(super) use matcher::{
     FieldMatcher, MatchMap, Matcher, MatcherList, MatcherTree, MatcherType, OnMatch, Then,
@@ -34,6 +35,8 @@ pub(crate) struct RouteTable {
     pub(crate) validate_clusters: Option<BoolValue>,
     #[prost(bool, tag = "14")]
     pub(crate) ignore_port_in_host_matching: bool,
+    #[prost(btree_map = "string, message", tag = "16")]
+    pub(crate) typed_per_filter_config: BTreeMap<String, Any>,
 }
 
 /// `envoy.config.route.v3.VirtualHost`
@@ -66,6 +69,8 @@ pub(crate) struct RouteList {
 pub(crate) struct Route {
     #[prost(message, optional, tag = "1")]
     pub(crate) r#match: Option<RouteMatch>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) metadata: Option<Metadata>,
     #[prost(oneof = "Action", tags = "2, 3, 7")]
     pub(crate) action: Option<Action>,
     #[prost(message, repeated, tag = "9")]

@@ -9,6 +9,7 @@ use portcullis_routing::{Ordered, in_order};
 use prost::Message;
 use prost::bytes::Bytes;
 
+use crate::ambiguous_paths::CheckedListeners;
 use crate::auth;
 use crate::names;
 use crate::values::boolean;
@@ -31,9 +32,12 @@ pub(crate) fn clear(
 ) -> RouteTable {
     known.keep(listeners);
     let others = hostnames(listeners);
-    let hosts =
-        listeners.iter().flat_map(|listener| virtual_hosts(listener, &others, scheme, upstreams, known));
-    table(name, hosts.collect())
+    let checked = &CheckedListeners::of(listeners);
+    let hosts = listeners.iter().enumerate().flat_map(|(index, listener)| {
+        let hosts = virtual_hosts(listener, &others, scheme, upstreams, known);
+        hosts.into_iter().map(move |host| checked.host(index, host))
+    });
+    table(name, hosts.collect(), checked)
 }
 
 /// The table of a listener over TLS: its connections may ask for its hosts alone, whatever else the port serves. `port` are
@@ -60,16 +64,17 @@ pub(crate) fn over_tls(
         };
         hosts.push(encoded(&misdirected));
     }
-    table(name, hosts)
+    table(name, hosts, &CheckedListeners::of(&[listener]))
 }
 
-fn table(name: &str, virtual_hosts: Vec<Bytes>) -> RouteTable {
+fn table(name: &str, virtual_hosts: Vec<Bytes>, checked: &CheckedListeners) -> RouteTable {
     RouteTable {
         name: name.to_owned(),
         virtual_hosts,
         request_headers_to_remove: ENVOYS_OWN.map(str::to_owned).into(),
         validate_clusters: Some(boolean(false)),
         ignore_port_in_host_matching: true,
+        typed_per_filter_config: checked.scripts(),
     }
 }
 
@@ -147,7 +152,7 @@ fn routes_of(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
     let announced = if cors { announced::routes(ordered, site) } else { Vec::new() };
     let routes = announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, site)));
     // Filters are turned on with a route; every request has to have one, so that they are asked about it.
-    let rest = (!listener.filters.is_empty()).then(|| rule::catching(404));
+    let rest = (!listener.filters.is_empty()).then(|| rule::not_found(site));
     routes.chain(rest).collect()
 }
 

@@ -67,6 +67,7 @@ impl UsedCluster {
     pub(super) fn is(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
             && same(&self.client, &other.client)
+            && self.tls_defaults == other.tls_defaults
             && self.statistics == other.statistics
     }
 }

@@ -64,6 +64,7 @@ fn listener(number: u16, path: &str) -> Arc<Listener> {
         protocol: ListenerProtocol::Http,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),
@@ -152,6 +153,7 @@ fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
         names: Vec::new(),
         trust: Trust::System,
         options: TlsOptions::default(),
+        inherits: Default::default(),
         alpn: None,
         identity: identity.cloned(),
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_e2e::files;
-use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path};
+use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path, path_variants};
 
 use crate::oracle::{self, Asked};
 use crate::requests::Request;
@@ -46,8 +46,18 @@ impl Meaning {
             return None;
         }
         let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
-        let mut in_turn = request.is_call().then_some(&of_calls).into_iter().chain([listener]);
-        Some(in_turn.find_map(|listener| best(listener, &asked)).unwrap_or(Expected::Status(404)))
+        let rule_for = |path: String| {
+            let mut in_turn = request.is_call().then_some(&of_calls).into_iter().chain([listener]);
+            let asked = Asked { path, ..self::asked(request) };
+            in_turn.find_map(|listener| best(listener, &asked))
+        };
+        let Some(rule) = rule_for(asked.path.clone()) else { return Some(Expected::Status(404)) };
+        let mut others = path_variants(&asked.path).unwrap().into_iter().filter_map(rule_for);
+        if others.any(|other| rule.lacks_protection_of(other)) {
+            return Some(Expected::Status(400));
+        }
+        let name = format!("{}/{}", rule.id.route.name, rule.id.index);
+        Some(Expected::Rule { name, may_fail: may_fail(rule) })
     }
 
     fn listener(&self, host: &str, over_tls: bool) -> Option<&Listener> {
@@ -57,10 +67,10 @@ impl Meaning {
     }
 }
 
-fn best(listener: &Listener, asked: &Asked) -> Option<Expected> {
+fn best<'l>(listener: &'l Listener, asked: &Asked) -> Option<&'l Rule> {
     let ((_, name), index, _) = oracle::best(listener, asked)?;
     let route = listener.routes.iter().find(|route| *route.origin.name == name).unwrap();
-    Some(Expected::Rule { name: format!("{name}/{index}"), may_fail: may_fail(&route.rules[index]) })
+    Some(&route.rules[index])
 }
 
 fn may_fail(rule: &Rule) -> bool {

@@ -45,7 +45,8 @@ impl Outcome {
         };
         // Envoy changes headers of its own errors as well (docs/envoy.md).
         let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
-        let is_before_rules = answer.header("www-authenticate") == Some("listener");
+        let is_before_rules =
+            answer.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
         let counts = |name: &&str| {
             !(is_own_error && name.starts_with("x-")
                 || is_before_rules && name.starts_with("access-control-"))
@@ -72,6 +73,7 @@ impl Outcome {
 /// What a status of HTTP is to a client of gRPC.
 fn as_grpc(status: u16) -> u16 {
     match status {
+        400 => 13,
         401 => 16,
         404 => 12,
         421 | 500 | 503 => 14,

@@ -9,7 +9,7 @@ pub(crate) const SERVER_NAMES: [&str; 7] =
     ["a.test", "x.a.test", "y.x.a.test", "z.a.test", "other.test", "deep.er.test", "unknown.example"];
 const ODD_HOSTS: [&str; 6] = ["A.Test", "x.a.test:18081", "127.0.0.1", "test", "a.test.", "z.a.test.:18081"];
 const CALL_TYPES: [&str; 3] = ["application/grpc", "application/grpc+proto", "application/grpc-web"];
-const PATHS: [&str; 26] = [
+const PATHS: [&str; 34] = [
     "/",
     "/a",
     "/a/",
@@ -36,6 +36,14 @@ const PATHS: [&str; 26] = [
     "/a/b/c/",
     "/%7Euser",
     "/a/b/../../a/b",
+    "/b%2F..%2Fa",
+    "/%5Ca/b",
+    "/;x/a/b",
+    "/c/..%3B/a/17",
+    "//a//b/c",
+    "/a;p%2Fb",
+    "/a/b%2F%2e%2e%2F..%5Cb",
+    "/b;v=1/c",
 ];
 const QUERIES: [&str; 15] = [
     "",

@@ -57,6 +57,7 @@ fn listener(
         protocol,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),

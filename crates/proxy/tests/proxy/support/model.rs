@@ -190,6 +190,7 @@ impl Gateway {
             protocol,
             filters: ListenerFilters::default(),
             client_certificate: None,
+            backend_tls: None,
             route_order: RouteOrder::default(),
             access_logs: Arc::default(),
             tuning: Arc::default(),
@@ -300,6 +301,7 @@ pub(crate) fn upstream_tls(authority: &Authority, name: &str) -> UpstreamTls {
         names: Vec::new(),
         trust: Trust::Given(Arc::new(CaSet::new(vec![authority.bundle()]).unwrap())),
         options: TlsOptions::default(),
+        inherits: Default::default(),
         alpn: None,
         identity: None,
     }

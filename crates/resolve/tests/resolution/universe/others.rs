@@ -178,7 +178,8 @@ pub(super) fn envoy_proxy(name: &'static str, picks: &mut Picks<'_>) -> Value {
             4,
             "backendTLS",
             json!([
-                {"clientCertificateRef": {"name": "cert"}}, {"minVersion": "1.3"}, {"ciphers": ["x"]},
+                {"clientCertificateRef": {"name": "cert"}}, {"minVersion": "1.3", "alpnProtocols": []},
+                {"ciphers": ["x"]},
                 {"clientCertificateRef": {"name": "cert", "namespace": "other"}},
             ]),
         ),

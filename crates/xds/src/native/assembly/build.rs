@@ -158,6 +158,7 @@ impl<'a> Builder<'a> {
             protocol,
             filters: self.filters(&body.filters)?,
             client_certificate: self.certificate(body.client_certificate.as_ref())?,
+            backend_tls: body.backend_tls.clone(),
             route_order: body.route_order,
             access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
             tuning: Arc::clone(&body.tuning),

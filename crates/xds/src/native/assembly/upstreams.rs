@@ -113,13 +113,15 @@ impl<'a> Upstreams<'a> {
             Some(name) => self.certificate(name)?.map(Some),
         };
         let (Some(trust), Some(identity)) = (trust, identity) else { return Ok(None) };
+        let (options, alpn) = body.own();
         let tls = UpstreamTls {
             origin: body.origin.clone(),
             server_name: body.server_name.clone(),
             names: body.names.clone(),
             trust,
-            options: body.options.clone(),
-            alpn: body.alpn.clone(),
+            options,
+            inherits: body.inherits,
+            alpn,
             identity,
         };
         Ok(Some(kept(before, tls)))

@@ -1,7 +1,10 @@
 //! How a backend is spoken to.
 
+use std::sync::Arc;
+
 use portcullis_model::{
-    Alpn, Cluster, ClusterKey, Origin, SubjectName, TlsOptions, Trust, UpstreamName, UpstreamTls,
+    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Origin, SubjectName, TlsOptions, Trust,
+    UpstreamName, UpstreamTls,
 };
 use serde::{Deserialize, Serialize};
 
@@ -23,10 +26,19 @@ pub(in crate::native) struct UpstreamTlsBody {
     pub(in crate::native) server_name: UpstreamName,
     pub(in crate::native) names: Vec<SubjectName>,
     pub(in crate::native) trust: TrustBody,
-    pub(in crate::native) options: TlsOptions,
-    pub(in crate::native) alpn: Option<Vec<Alpn>>,
+    /// With the listeners' defaults applied, like `alpn`: proxies of the first release know no such defaults.
+    options: TlsOptions,
+    alpn: Option<Vec<Alpn>>,
+    /// The same two without the defaults, if that is a difference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    own: Option<(TlsOptions, Option<Vec<Alpn>>)>,
+    #[serde(default)]
+    pub(in crate::native) inherits: InheritedTls,
     pub(in crate::native) identity: Option<Reference>,
 }
+
+/// The distinct TLS defaults of a model's listeners. The listeners of a fleet normally all have the same.
+pub(in crate::native) type ListenerDefaults = Vec<Option<Arc<BackendTlsDefaults>>>;
 
 /// Whom its certificate must come from.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -38,13 +50,29 @@ pub(in crate::native) enum TrustBody {
 }
 
 impl ClusterBody {
-    pub(in crate::native) fn of(cluster: &Cluster) -> ClusterBody {
-        ClusterBody { key: cluster.key.clone(), tls: cluster.tls.as_deref().map(UpstreamTlsBody::of) }
+    pub(in crate::native) fn of(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
+        ClusterBody {
+            key: cluster.key.clone(),
+            tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::of(tls, defaults)),
+        }
     }
 }
 
 impl UpstreamTlsBody {
-    fn of(tls: &UpstreamTls) -> UpstreamTlsBody {
+    /// The options and ALPN protocols before a listener's defaults are applied.
+    pub(in crate::native) fn own(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
+        self.own.clone().unwrap_or_else(|| (self.options.clone(), self.alpn.clone()))
+    }
+
+    fn of(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
+        let own = (tls.options.clone(), tls.alpn.clone());
+        let each = defaults.iter().map(|defaults| tls.with_defaults(defaults.as_deref()));
+        let applied = each
+            .map(|tls| (tls.options, tls.alpn))
+            .reduce(|(one, alpn), (other, other_alpn)| (strictest(one, &other), alpn.or(other_alpn)));
+        let applied = applied.unwrap_or_else(|| own.clone());
+        let own = (own != applied).then_some(own);
+        let (options, alpn) = applied;
         let trust = match &tls.trust {
             Trust::System => TrustBody::System,
             Trust::Given(set) => TrustBody::Given(set.origins().map(names::authorities).collect()),
@@ -55,9 +83,21 @@ impl UpstreamTlsBody {
             server_name: tls.server_name.clone(),
             names: tls.names.clone(),
             trust,
-            options: tls.options.clone(),
-            alpn: tls.alpn.clone(),
+            options,
+            alpn,
+            own,
+            inherits: tls.inherits,
             identity: tls.identity.as_ref().map(|identity| names::certificate(identity.origin())),
         }
     }
+}
+
+/// What both allow. If a list ends up empty the handshake fails; of versions that exclude each other the higher is used.
+fn strictest(mut one: TlsOptions, other: &TlsOptions) -> TlsOptions {
+    one.min_version = one.min_version.max(other.min_version);
+    one.max_version = one.max_version.min(other.max_version).max(one.min_version);
+    one.cipher_suites.retain(|suite| other.cipher_suites.contains(suite));
+    one.curves.retain(|curve| other.curves.contains(curve));
+    one.signature_schemes.retain(|scheme| other.signature_schemes.contains(scheme));
+    one
 }

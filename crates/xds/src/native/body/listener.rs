@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    AccessLog, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin,
-    RouteOrder, TlsOptions, TlsServer, Tuning,
+    AccessLog, BackendTlsDefaults, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId,
+    ListenerProtocol, Origin, RouteOrder, TlsOptions, TlsServer, Tuning,
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,8 @@ pub(in crate::native) struct ListenerBody {
     pub(in crate::native) protocol: ProtocolBody,
     pub(in crate::native) filters: ListenerFilters,
     pub(in crate::native) client_certificate: Option<Reference>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::native) backend_tls: Option<Arc<BackendTlsDefaults>>,
     pub(in crate::native) route_order: RouteOrder,
     pub(in crate::native) access_logs: Arc<[AccessLog]>,
     #[serde(default, skip_serializing_if = "Tuning::is_usual")]
@@ -71,6 +73,7 @@ impl ListenerBody {
             protocol: ProtocolBody::of(&listener.protocol),
             filters: listener.filters.clone(),
             client_certificate: shown.map(|certificate| names::certificate(certificate.origin())),
+            backend_tls: listener.backend_tls.clone(),
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),
             tuning: Arc::clone(&listener.tuning),

@@ -128,6 +128,7 @@ pub(in crate::server) fn table(all: &[Like]) -> Arc<Resource> {
         protocol: ListenerProtocol::Http,
         filters: ListenerFilters::default(),
         client_certificate: None,
+        backend_tls: None,
         route_order: RouteOrder::default(),
         access_logs: Arc::default(),
         tuning: Arc::default(),

@@ -1,0 +1,117 @@
+//! The other paths that a backend may read a path as.
+//!
+//! Envoy computes the same in `crates/xds/src/ambiguous_paths/check.lua`; the differential test compares the two.
+
+use crate::path::without_dot_segments;
+
+/// How many variants of a path are matched. A path that embeds a URL and has a parameter has 5.
+/// Bounds the work that one request causes.
+pub const MAX_PATH_VARIANTS: usize = 16;
+
+/// A path has more than [`MAX_PATH_VARIANTS`] variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a backend may read the path in more than {MAX_PATH_VARIANTS} other ways")]
+pub struct TooManyVariants;
+
+/// What backends do to paths. Each gives nothing where it would change nothing.
+const STEPS: [fn(&str) -> Option<String>; 6] = [
+    |path| decoded(path, "%2F", "/"),
+    |path| decoded(path, "%5C", "/"),
+    |path| decoded(path, "%3B", ";"),
+    without_parameters,
+    with_merged_slashes,
+    without_dot_segments,
+];
+
+/// Every other path that results from a [canonical](crate::canonical_path) one by decoding `%2F`, `%5C` (as a slash) and
+/// `%3B`, dropping `;parameters`, merging slashes and resolving dot segments. Backends differ in which of these steps they
+/// apply and in their order, so all combinations count. An ordinary path has none, and costs no allocation.
+///
+/// # Errors
+/// When there are more than [`MAX_PATH_VARIANTS`].
+pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
+    let mut variants: Vec<String> = Vec::new();
+    if is_ordinary(path.as_bytes()) {
+        return Ok(variants);
+    }
+    let (mut results, mut expanded) = (STEPS.map(|step| step(path)), 0);
+    loop {
+        for result in results.into_iter().flatten() {
+            if !variants.contains(&result) {
+                variants.push(result);
+            }
+        }
+        if variants.len() > MAX_PATH_VARIANTS {
+            return Err(TooManyVariants);
+        }
+        let Some(next) = variants.get(expanded) else { return Ok(variants) };
+        (results, expanded) = (STEPS.map(|step| step(next)), expanded + 1);
+    }
+}
+
+/// Whether no step can apply. A fold without exits, which compiles to vector instructions.
+fn is_ordinary(path: &[u8]) -> bool {
+    let pairs = path.iter().zip(path.iter().skip(1));
+    !pairs.fold(false, |found, (one, two)| {
+        found | (*two == b'%') | (*two == b';') | ((*one == b'/') & (*two == b'/'))
+    })
+}
+
+fn decoded(path: &str, escape: &str, character: &str) -> Option<String> {
+    path.contains(escape).then(|| path.replace(escape, character))
+}
+
+fn without_parameters(path: &str) -> Option<String> {
+    let segments = path.split('/').map(|segment| segment.split_once(';').map_or(segment, |(name, _)| name));
+    path.contains(';').then(|| segments.collect::<Vec<_>>().join("/"))
+}
+
+fn with_merged_slashes(path: &str) -> Option<String> {
+    path.contains("//").then(|| {
+        let mut previous = None;
+        path.chars().filter(|c| previous.replace(*c) != Some('/') || *c != '/').collect()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::canonical_path;
+
+    fn variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
+        path_variants(&canonical_path(path).unwrap())
+    }
+
+    #[test]
+    fn variants_are_the_results_of_any_steps_in_any_order() {
+        let cases: [(&str, &[&str]); 15] = [
+            ("/", &[]),
+            ("*", &[]),
+            ("/a/b.c/", &[]),
+            ("/a%20b/%252F", &[]),
+            ("///admin", &["/admin"]),
+            ("/admin%2Fx", &["/admin/x"]),
+            ("/admin;x=1;y/z;", &["/admin/z"]),
+            ("/admin%3bx", &["/admin;x", "/admin"]),
+            ("/x%2f%2e%2e%2Fadmin", &["/x/../admin", "/admin"]),
+            ("/x/..;/admin", &["/x/../admin", "/admin"]),
+            ("/%5cadmin", &["//admin", "/admin"]),
+            ("/\\admin", &["//admin", "/admin"]),
+            ("/;/admin", &["//admin", "/admin"]),
+            // Whether the parameter ends at the escaped slash depends on the order.
+            ("/a;p%2Fb", &["/a;p/b", "/a", "/a/b"]),
+            // So does the segment that the dots remove.
+            ("/a//..;/b", &["/a//../b", "/a/..;/b", "/a/../b", "/a/b", "/b"]),
+        ];
+        for (path, expected) in cases {
+            assert_eq!(variants(path).unwrap(), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn the_number_of_variants_is_bounded() {
+        assert_eq!(variants("/fetch/https%3A%2F%2Fa.test%2Fb;session=1").unwrap().len(), 5);
+        assert_eq!(variants("/a;b/c//d%2Fe%5Cf").unwrap().len(), 15);
+        assert_eq!(variants("/a;b/c//d%2Fe%5Cf/g%3Bh"), Err(TooManyVariants));
+    }
+}

@@ -1,0 +1,65 @@
+//! Which rules are protected, and by what.
+
+use crate::{Action, ExternalAuth, FailureReason, Filter, Listener, Rule};
+
+/// Something that keeps a rule's requests from its backends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protection<'r> {
+    /// No request passes: the rule is invalid, or a filter or policy of it cannot be enforced.
+    Closed,
+    /// This service authorizes each request. Filters that differ in any setting are different protections.
+    ExternalAuth(&'r ExternalAuth),
+}
+
+impl Rule {
+    /// The protections of the rule and of its backends. Both engines and `explain` take them from here.
+    pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
+        let backends = match &self.action {
+            Action::Forward(forward) => forward.backends.as_slice(),
+            Action::Redirect(_) | Action::Fail(_) => &[],
+        };
+        let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
+        let of_filters = filters.filter_map(|filter| match filter {
+            Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
+            Filter::RequestHeaders(_)
+            | Filter::ResponseHeaders(_)
+            | Filter::Rewrite(_)
+            | Filter::Cors(_)
+            | Filter::Mirror(_) => None,
+        });
+        self.is_closed().then_some(Protection::Closed).into_iter().chain(of_filters)
+    }
+
+    /// Whether it has any protection.
+    #[must_use]
+    pub fn is_protected(&self) -> bool {
+        self.protections().next().is_some()
+    }
+
+    /// Whether another rule has a protection that this one lacks. A closed rule lacks none.
+    #[must_use]
+    pub fn lacks_protection_of(&self, other: &Rule) -> bool {
+        !self.is_closed() && other.protections().any(|required| self.protections().all(|own| own != required))
+    }
+
+    fn is_closed(&self) -> bool {
+        let Action::Fail(failure) = &self.action else { return false };
+        match failure.reason {
+            // A whole rule fails for a backend only if that is the service of a filter, which the rule then no longer has.
+            FailureReason::RuleInvalid
+            | FailureReason::FilterUnresolved
+            | FailureReason::BackendInvalid
+            | FailureReason::BackendGuarded => true,
+            FailureReason::NoBackends | FailureReason::ZeroWeight => false,
+        }
+    }
+}
+
+impl Listener {
+    /// Whether any rule of its HTTPRoutes and GRPCRoutes is protected. Visits every rule.
+    #[must_use]
+    pub fn has_protected_rules(&self) -> bool {
+        let routes = self.routes.iter().chain(&self.grpc_routes);
+        routes.flat_map(|route| &route.rules).any(|rule| rule.is_protected())
+    }
+}

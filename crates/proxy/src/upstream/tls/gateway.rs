@@ -1,0 +1,29 @@
+//! What a Gateway contributes to TLS with backends.
+
+use std::sync::Arc;
+
+use portcullis_model::{BackendTlsDefaults, Certificate, Listener};
+
+/// A Gateway's client certificate and TLS defaults. Listeners share backend connections only if these are equal.
+#[derive(Clone, Debug)]
+pub(crate) struct GatewayTls {
+    pub(super) certificate: Option<Arc<Certificate>>,
+    pub(super) defaults: Option<Arc<BackendTlsDefaults>>,
+}
+
+impl GatewayTls {
+    pub(crate) fn of(listener: &Listener) -> GatewayTls {
+        GatewayTls {
+            certificate: listener.client_certificate.clone(),
+            defaults: listener.backend_tls.clone(),
+        }
+    }
+}
+
+impl PartialEq for GatewayTls {
+    /// A certificate is known by its allocation: equal parts of successive models are the same.
+    fn eq(&self, other: &GatewayTls) -> bool {
+        let certificate = |tls: &GatewayTls| tls.certificate.as_ref().map(Arc::as_ptr);
+        certificate(self) == certificate(other) && self.defaults == other.defaults
+    }
+}

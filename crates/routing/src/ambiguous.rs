@@ -1,0 +1,60 @@
+//! Paths that a backend may read as those of a protected rule.
+
+use std::sync::Arc;
+
+use portcullis_model::{Protection, Rule, TooManyVariants, path_variants};
+
+use crate::{HeaderSource, ListenerTable, Request};
+
+/// Why a request must not be served by the rule that matches it. The response is 400.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AmbiguousPath {
+    /// A variant of the path matches a rule with a protection that the request's rule lacks.
+    #[error(
+        "a backend may read the path as {variant}, which is protected by rule {} of {}", rule.id.index, rule.id.route
+    )]
+    Protected {
+        /// The variant.
+        variant: String,
+        /// The rule that it matches.
+        rule: Arc<Rule>,
+    },
+    /// Not all variants can be checked.
+    #[error(transparent)]
+    TooManyVariants(#[from] TooManyVariants),
+}
+
+impl<T> ListenerTable<T> {
+    /// Checks that a request cannot bypass a protected rule through `matched`, the rule that [`lookup`](Self::lookup) found
+    /// for it. Costs one comparison on a listener without protected rules.
+    ///
+    /// # Errors
+    /// When one of the [`path_variants`] matches a rule with a protection that `matched` lacks, or there are too many.
+    #[inline]
+    pub fn check_path<H: HeaderSource + ?Sized>(
+        &self,
+        request: &Request<'_, H>,
+        matched: &Rule,
+    ) -> Result<(), AmbiguousPath> {
+        if self.has_protected_rules() { self.check_variants(request, matched) } else { Ok(()) }
+    }
+
+    #[inline(never)]
+    fn check_variants<H: HeaderSource + ?Sized>(
+        &self,
+        request: &Request<'_, H>,
+        matched: &Rule,
+    ) -> Result<(), AmbiguousPath> {
+        let variants = match path_variants(request.path) {
+            Err(_) if matched.protections().any(|one| one == Protection::Closed) => return Ok(()),
+            variants => variants?,
+        };
+        for variant in variants {
+            let other = self.lookup(&request.with_path(&variant)).map(|other| other.entry().rule());
+            if let Some(rule) = other.filter(|other| matched.lacks_protection_of(other)) {
+                return Err(AmbiguousPath::Protected { variant, rule: Arc::clone(rule) });
+            }
+        }
+        Ok(())
+    }
+}

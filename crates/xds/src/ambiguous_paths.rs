@@ -1,0 +1,166 @@
+//! Rejecting paths that a backend may read as those of a protected rule: what
+//! [`ListenerTable::check_path`](portcullis_routing::ListenerTable::check_path) does, in Envoy's filters.
+//!
+//! Routes name their protections in their metadata. A script matches routes again with each variant of the path and compares
+//! them. Envoy lets a Lua filter do that once, so there is one filter for each variant; they share one name, and with it the one
+//! script (and Lua VM) of the route table.
+//!
+//! The filters run after a listener's ExternalAuth filters, which may change what matches, and before a rule's:
+//!
+//! - Usually they are behind a [`gate`] in the connection manager, which creates them only for unusual paths. It is disabled
+//!   unless the route table has the script, so protecting a rule changes no listener and holds on open connections.
+//! - Where a listener has filters, they are in the filter chain of each virtual host with a protected rule ([`in_chain`]),
+//!   where Envoy supports no gate.
+
+mod shape;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
+use envoy_types::pb::envoy::config::route::v3::FilterConfig;
+use envoy_types::pb::envoy::extensions::filters::http::composite::v3::{
+    Composite, ExecuteFilterAction, FilterChainConfiguration,
+};
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpFilter, http_filter,
+};
+use envoy_types::pb::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
+use envoy_types::pb::google::protobuf::value::Kind;
+use envoy_types::pb::google::protobuf::{Any, Struct, Value};
+use envoy_types::pb::xds::core::v3::TypedExtensionConfig as XdsExtension;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
+    MatchType, SinglePredicate, single_predicate,
+};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
+use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
+use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
+use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
+use portcullis_model::{Listener, MAX_PATH_VARIANTS, Protection, Rule};
+use prost::Message;
+use prost::bytes::Bytes;
+
+pub(crate) use shape::Metadata;
+
+use crate::names;
+use crate::values::{any, boolean, text};
+
+/// The filters behind the gate go by the gate's name.
+const GATED: &str = "portcullis.path_check";
+const IN_CHAIN: &str = "portcullis.path_check_in_chain";
+const SCRIPT: &str = include_str!("ambiguous_paths/check.lua");
+
+/// Targets whose path has no variants. The gate opens for all others, so also for bytes that are not UTF-8.
+const ORDINARY: &str = concat!(
+    r"(?:/(?:[!-$&-.0-:<->@-~]|%(?i:[0146-9A-F][0-9A-F]|2[0-9A-E]|3[0-9AC-F]|5[0-9ABD-F]))+)*/?",
+    r"(?:\?[!-~]*)?"
+);
+
+/// The name of the filters that check a listener's requests.
+fn filter_name(listener: &Listener) -> &'static str {
+    if listener.filters.is_empty() { GATED } else { IN_CHAIN }
+}
+
+/// The filter of every connection manager that runs the check for unusual paths.
+pub(crate) fn gate() -> HttpFilter {
+    let filter_chain = Some(FilterChainConfiguration { typed_config: filters("lua").collect() });
+    let action = ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() };
+    let action = XdsExtension { name: "check".to_owned(), typed_config: Some(any(&action)) };
+    let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };
+    let matchers = vec![FieldMatcher { predicate: Some(is_unusual()), on_match: Some(on_match) }];
+    let matcher =
+        Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
+    let composite = Composite { matcher: Some(matcher), ..Composite::default() };
+    HttpFilter {
+        name: GATED.to_owned(),
+        disabled: true,
+        config_type: Some(http_filter::ConfigType::TypedConfig(any(&composite))),
+        ..HttpFilter::default()
+    }
+}
+
+fn is_unusual() -> Predicate {
+    let input = HttpRequestHeaderMatchInput { header_name: ":path".to_owned() };
+    let regex =
+        RegexMatcher { regex: ORDINARY.to_owned(), engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})) };
+    let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };
+    let ordinary = MatchType::SinglePredicate(SinglePredicate {
+        input: Some(XdsExtension { name: "path".to_owned(), typed_config: Some(any(&input)) }),
+        matcher: Some(single_predicate::Matcher::ValueMatch(value)),
+    });
+    Predicate { match_type: Some(MatchType::NotMatcher(Box::new(Predicate { match_type: Some(ordinary) }))) }
+}
+
+/// The filters to put after a listener's own in the chain of a virtual host that has a protected rule.
+pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensionConfig> {
+    (filter_name(listener) == IN_CHAIN).then(|| filters(IN_CHAIN)).into_iter().flatten()
+}
+
+/// One filter for each variant, without a script of its own.
+fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
+    (1u32..).take(MAX_PATH_VARIANTS).map(move |number| {
+        let number = Value { kind: Some(Kind::NumberValue(number.into())) };
+        let lua = Lua {
+            clear_route_cache: Some(boolean(false)),
+            filter_context: Some(Struct { fields: [("n".to_owned(), number)].into() }),
+            ..Lua::default()
+        };
+        TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(&lua)) }
+    })
+}
+
+/// The metadata of a rule's routes; none if it is not protected.
+pub(crate) fn of_rule(rule: &Rule, listener: &Listener) -> Option<Metadata> {
+    let names = rule.protections().map(|protection| match protection {
+        Protection::Closed => "closed".to_owned(),
+        Protection::ExternalAuth(auth) => format!("auth/{}", names::digest(auth)),
+    });
+    rule.is_protected().then(|| Metadata::flags(filter_name(listener), names))
+}
+
+/// The metadata of a route whose requests are not checked, because no rule serves them: 404, and responses to CORS preflights.
+pub(crate) fn exempt(listener: &Listener) -> Option<Metadata> {
+    Some(Metadata::flags(filter_name(listener), ["exempt".to_owned()]))
+}
+
+/// Which listeners of a route table have their paths checked.
+pub(crate) struct CheckedListeners {
+    /// In the order of the listeners: the name of the filters that check it.
+    filters: Vec<Option<&'static str>>,
+    /// Whether the gate is enabled for the table.
+    gated: bool,
+}
+
+impl CheckedListeners {
+    pub(crate) fn of(listeners: &[&Arc<Listener>]) -> CheckedListeners {
+        let checked =
+            |listener: &&Arc<Listener>| listener.has_protected_rules().then(|| filter_name(listener));
+        let filters: Vec<_> = listeners.iter().map(checked).collect();
+        CheckedListeners { gated: filters.contains(&Some(GATED)), filters }
+    }
+
+    /// The table's configuration of filters: the script, which also enables the gate.
+    pub(crate) fn scripts(&self) -> BTreeMap<String, Any> {
+        let used = [GATED, IN_CHAIN].into_iter().filter(|name| self.filters.contains(&Some(name)));
+        let script = |name: &str| {
+            let source = text(format!("local MAX_VARIANTS = {MAX_PATH_VARIANTS}\n{SCRIPT}"));
+            let script = LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() };
+            (name.to_owned(), any(&script))
+        };
+        used.map(script).collect()
+    }
+
+    /// An encoded virtual host of the listener at this index, with the gate disabled unless that listener needs it.
+    pub(crate) fn host(&self, listener: usize, encoded: Bytes) -> Bytes {
+        if !self.gated || self.filters.get(listener) == Some(&Some(GATED)) {
+            return encoded;
+        }
+        let disabled = any(&FilterConfig { disabled: true, ..FilterConfig::default() });
+        let addition = shape::HostFilters { configs: [(GATED.to_owned(), disabled)].into() };
+        // Concatenated messages are read as their union.
+        [&*encoded, &addition.encode_to_vec()].concat().into()
+    }
+}

@@ -1,0 +1,35 @@
+//! Envoy's messages with ordered maps, so that equal content has equal bytes.
+
+use std::collections::BTreeMap;
+
+use envoy_types::pb::google::protobuf::value::Kind;
+use envoy_types::pb::google::protobuf::{Any, Value};
+
+/// `envoy.config.core.v3.Metadata`
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Metadata {
+    #[prost(btree_map = "string, message", tag = "1")]
+    filter_metadata: BTreeMap<String, Fields>,
+}
+
+/// `google.protobuf.Struct`
+#[derive(Clone, PartialEq, prost::Message)]
+struct Fields {
+    #[prost(btree_map = "string, message", tag = "1")]
+    fields: BTreeMap<String, Value>,
+}
+
+/// `envoy.config.route.v3.VirtualHost`, with `typed_per_filter_config` alone.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct HostFilters {
+    #[prost(btree_map = "string, message", tag = "15")]
+    pub(super) configs: BTreeMap<String, Any>,
+}
+
+impl Metadata {
+    /// Metadata for one filter, in which each of these names is true.
+    pub(super) fn flags(filter: &str, names: impl IntoIterator<Item = String>) -> Metadata {
+        let fields = names.into_iter().map(|name| (name, Value { kind: Some(Kind::BoolValue(true)) }));
+        Metadata { filter_metadata: [(filter.to_owned(), Fields { fields: fields.collect() })].into() }
+    }
+}
