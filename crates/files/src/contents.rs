@@ -6,7 +6,7 @@ mod non_objects;
 mod sops;
 mod templates;
 
-use crate::kustomize::Kustomization;
+use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
 use crate::positions::{Layouts, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
@@ -49,13 +49,14 @@ impl From<Diagnostic> for Unusable {
 }
 
 /// Reads a file; an error is all that keeps it from being read, with what is wrong in the rest of it.
-pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8]) -> Result<Contents, Unusable> {
+/// `namespace` is for objects that name none, in place of `default`.
+pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8], namespace: Option<&str>) -> Result<Contents, Unusable> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
         return Err(diagnostic(file, Fault::of(&TOO_LARGE, Place::START, message)).into());
     }
     let text = encoding::decode(bytes).map_err(|fault| diagnostic(file, fault))?;
-    let mut documents = Documents::new(file);
+    let mut documents = Documents::new(file, namespace);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
         Err(faults) => faults.into_iter().for_each(|fault| documents.fault(fault)),
@@ -100,6 +101,7 @@ pub(crate) fn folder_argument(folder: Option<&Path>) -> std::path::Display<'_> {
 /// Takes the documents of one file.
 struct Documents<'a> {
     file: &'a Arc<PathBuf>,
+    namespace: Option<&'a str>,
     contents: Contents,
     layouts: Layouts,
     diagnostics: Capped,
@@ -113,9 +115,10 @@ struct Documents<'a> {
 }
 
 impl<'a> Documents<'a> {
-    fn new(file: &'a Arc<PathBuf>) -> Self {
+    fn new(file: &'a Arc<PathBuf>, namespace: Option<&'a str>) -> Self {
         Self {
             file,
+            namespace,
             contents: Contents::default(),
             layouts: Layouts::default(),
             diagnostics: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
@@ -179,7 +182,7 @@ impl<'a> Documents<'a> {
             return self.fault(Fault::object_too_large(node.place));
         }
         let source = self.layouts.source(self.file, node);
-        let admitted = judge(self.file, node);
+        let admitted = judge(self.file, node, self.namespace);
         self.follows_object = admitted.key.is_some();
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
             self.contents.anonymous = true;
@@ -214,8 +217,8 @@ impl<'a> Documents<'a> {
 }
 
 /// Admits an object, unless its text shows that it is not what its author means; then that is the diagnostic.
-fn judge(file: &Path, node: &Node) -> Admitted {
-    let mut admitted = admit(node.to_json());
+fn judge(file: &Path, node: &Node, namespace: Option<&str>) -> Admitted {
+    let mut admitted = admit(in_namespace(node.to_json(), namespace));
     let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
     let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
         .or_else(|| explain::invisible_name(node, &admitted.diagnostics));

@@ -1,5 +1,9 @@
 //! Kustomizations. They are not built: the files beside them are read as written, and diagnostics say so.
 
+mod namespaces;
+
+pub(crate) use namespaces::{FolderNamespaces, in_namespace};
+
 use crate::contents::{folder_argument, mentions_gateway_api};
 use crate::positions::at;
 use crate::rules::{DUPLICATE, KUSTOMIZATION, KUSTOMIZE_PATCH, NOT_AN_OBJECT};

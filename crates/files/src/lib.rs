@@ -25,6 +25,6 @@ mod watch;
 mod yaml;
 
 pub use io_words::io_words;
-pub use load::{Loaded, load, read};
+pub use load::{Loaded, load, load_with_kustomize_namespaces, read};
 pub use sources::Sources;
 pub use watch::{Update, Watcher, watch};

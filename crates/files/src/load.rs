@@ -1,5 +1,6 @@
 //! Reading once.
 
+use crate::kustomize::FolderNamespaces;
 use crate::reader::Reader;
 use crate::sources::Sources;
 use portcullis_api::{Diagnostic, Object};
@@ -24,6 +25,12 @@ pub struct Loaded {
 /// Nothing makes it fail: what cannot be read is among the diagnostics.
 pub fn load(paths: &[PathBuf]) -> Loaded {
     Loaded::of(&mut Reader::start(paths, &mut |_| {}))
+}
+
+/// Reads as [`load`] does, but an object without a namespace gets that of the nearest kustomization beside or above its
+/// file, within `paths`. Nothing else of kustomizations is applied.
+pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> Loaded {
+    Loaded::of(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::below(paths))))
 }
 
 /// Reads bytes as the only file, named `name`.

@@ -3,7 +3,7 @@
 use crate::contents::{self, Contents};
 use crate::corpus::{Corpus, Identity};
 use crate::io_words::io_words;
-use crate::kustomize::Patches;
+use crate::kustomize::{FolderNamespaces, Patches};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_TOOL_WARNINGS};
 use crate::rules::{HELM_CHART, KUSTOMIZATION, POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::Sources;
@@ -25,6 +25,8 @@ pub(crate) struct Reader {
     pub(crate) tree: Tree,
     corpus: Corpus,
     patches: Patches,
+    /// Set where objects get the namespace of their kustomization.
+    namespaces: Option<FolderNamespaces>,
 }
 
 /// What looking at a path again came to, apart from what was read.
@@ -37,14 +39,28 @@ pub(crate) struct Looked {
 
 impl Reader {
     pub(crate) fn empty() -> Self {
-        Self { tree: Tree::default(), corpus: Corpus::default(), patches: Patches::default() }
+        Self {
+            tree: Tree::default(),
+            corpus: Corpus::default(),
+            patches: Patches::default(),
+            namespaces: None,
+        }
     }
 
     /// Reads everything for the first time, the standard input last.
     pub(crate) fn start(paths: &[PathBuf], watch: Watch<'_>) -> Self {
+        Self::start_with(paths, watch, None)
+    }
+
+    /// The same, with the namespaces of kustomizations if they are given.
+    pub(crate) fn start_with(
+        paths: &[PathBuf],
+        watch: Watch<'_>,
+        namespaces: Option<FolderNamespaces>,
+    ) -> Self {
         let (standard_input, paths): (Vec<PathBuf>, Vec<PathBuf>) =
             paths.iter().cloned().partition(|path| path.as_os_str() == STDIN);
-        let mut reader = Self { tree: Tree::new(&paths), ..Self::empty() };
+        let mut reader = Self { tree: Tree::new(&paths), namespaces, ..Self::empty() };
         let seen = reader.tree.look_at_roots(Cause::Changed, &|_| false, watch);
         reader.follow(seen);
         if let Some(path) = standard_input.first() {
@@ -88,7 +104,8 @@ impl Reader {
         let file = Arc::new(self.tree.shown(path));
         match bytes {
             Ok((bytes, identity)) => {
-                let mut contents = contents::read(&file, &bytes);
+                let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.of(&file));
+                let mut contents = contents::read(&file, &bytes, namespace.as_deref());
                 if let Ok(contents) = &mut contents {
                     self.patches.set(path, &contents.patches);
                     contents.diagnostics.extend(self.possibly_truncated(path, contents));

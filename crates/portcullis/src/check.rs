@@ -114,7 +114,8 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
 
 /// Whether a finding says what an API server would refuse (`PC02xx`), so that nothing else can refer to the object.
 fn is_admission(finding: &Diagnostic) -> bool {
-    finding.rule.code.starts_with("PC02")
+    // PC0253 keeps its code, though it is about a policy that is read.
+    finding.rule.code.starts_with("PC02") && finding.rule.code != "PC0253"
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use portcullis_api::Diagnostic;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
-pub(crate) use rules::{EXTERNAL_OBJECT, OBJECT_PROBABLY_MISSING, RULES};
+pub(crate) use rules::{EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES};
 
 /// Looks at what was resolved, at a time given in seconds of the Unix epoch.
 pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {

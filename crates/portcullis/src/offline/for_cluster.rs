@@ -5,6 +5,7 @@
 
 mod addresses;
 mod external;
+mod noise;
 #[cfg(test)]
 mod tests;
 
@@ -24,12 +25,12 @@ use crate::exit::Failure;
 use crate::lint::EXTERNAL_OBJECT;
 use external::External;
 
-/// Findings that say nothing about a cluster: another controller may serve an Ingress, and endpoints come by themselves.
-const FOR_FILES_ONLY: [&str; 2] = ["PC0262", "PC0723"];
 /// The parent of a ListenerSet or of a route does not exist.
 const PARENT_MISSING: [&str; 2] = ["PC0344", "PC0404"];
 const SET_NOT_ALLOWED: &str = "PC0340";
 const ROUTE_NOT_ALLOWED: &str = "PC0402";
+const ROUTE_NOT_SERVED: &str = "PC0405";
+const POLICY_TARGET_MISSING: &str = "PC0451";
 const KEY_EXCLUDED: &str = "PC0608";
 
 /// Manifests that are meant for a cluster, resolved.
@@ -44,7 +45,7 @@ pub(crate) struct ForCluster {
 impl ForCluster {
     /// Reads files and folders, for Envoy if `envoy` is set or a class asks for it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
-        let loaded = portcullis_files::load(paths);
+        let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
         let external = External::find(&store);
@@ -63,7 +64,8 @@ impl ForCluster {
     /// The findings that hold in a cluster, and those about absent objects.
     pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let kept = found.into_iter().filter(|finding| !self.is_void(finding));
-        let mut kept: Vec<Diagnostic> = kept.map(|finding| self.unless_labels_unknown(finding)).collect();
+        let mut kept: Vec<Diagnostic> =
+            kept.map(|finding| noise::reworded(self.unless_labels_unknown(finding))).collect();
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
             .filter(|one| one.rule == &EXTERNAL_OBJECT)
@@ -79,8 +81,10 @@ impl ForCluster {
         let code = finding.rule.code;
         let is_of_files = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
-        FOR_FILES_ONLY.contains(&code)
+        noise::is_noise(finding, &self.offline.store)
             || !is_of_files && finding.object.as_ref().is_some_and(is_placeholder)
+            || code == POLICY_TARGET_MISSING
+                && self.external.is_policy_target_of(finding, &self.offline.store)
             || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
                 && self.external.is_target_of(finding, &self.offline.store)
     }
@@ -126,8 +130,9 @@ impl ForCluster {
 
     /// Whether a route's finding follows from a ListenerSet of which it is not known whether its Gateway takes it.
     fn follows_from_set(&self, finding: &Diagnostic, undecided: &BTreeSet<ObjectKey>) -> bool {
-        let Some((parent, _)) = named_listeners(&self.offline.store, finding) else { return false };
-        finding.rule.code == "PC0405" && undecided.contains(&parent)
+        finding.rule.code == ROUTE_NOT_SERVED
+            && named_listeners(&self.offline.store, finding)
+                .is_some_and(|(parent, _)| undecided.contains(&parent))
     }
 }
 

@@ -63,6 +63,17 @@ impl External {
         target(store, finding).is_some_and(|target| self.contains(&target))
     }
 
+    /// Whether a finding about a policy names an absent target. Its path does not tell which of the targets is meant.
+    pub(super) fn is_policy_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
+        let Some(policy) = finding.object.as_ref().and_then(|policy| store.get(policy)) else { return false };
+        let mut is_named = false;
+        each_target(policy, &mut |target| {
+            is_named |=
+                self.contains(&target) && finding.message.split(' ').any(|word| word == target.to_string());
+        });
+        is_named
+    }
+
     /// One finding for each absent object, at the first reference. Objects that were rejected have their own.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
@@ -181,7 +192,7 @@ fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
             .with_hint(format!("did you mean {}?", near.name));
     }
     if store.get(&ObjectKey::new(key.kind, "default", &*key.name)).is_some() {
-        let hint = "there is one in namespace default or without a namespace: if kustomize or Flux sets it, check the rendered output";
+        let hint = "there is one in namespace default or without a namespace: if a tool sets it, check the rendered output";
         return Diagnostic::new(&EXTERNAL_OBJECT, path, message).with_hint(hint);
     }
     let is_hand_written = matches!(key.kind, Kind::Backend | Kind::EnvoyProxy);

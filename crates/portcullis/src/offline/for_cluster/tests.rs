@@ -10,7 +10,11 @@ fn check(documents: &[&str]) -> Vec<String> {
     };
     std::fs::write(file.path(), documents.iter().map(with_version).collect::<Vec<_>>().join("\n---\n"))
         .unwrap();
-    let cluster = ForCluster::read(&[file.path().to_owned()], false).unwrap();
+    check_path(file.path())
+}
+
+fn check_path(path: &std::path::Path) -> Vec<String> {
+    let cluster = ForCluster::read(&[path.to_owned()], false).unwrap();
     let mut found = cluster.offline.diagnostics();
     found.extend(lint(&cluster.offline.store, cluster.offline.resolver.resolved(), 0));
     let found = cluster.adjust(found).into_iter().filter(|finding| finding.rule.code != "PC0722");
@@ -96,4 +100,67 @@ fn a_namespace_selector_is_evaluated_only_for_namespaces_in_the_files() {
     assert_eq!(codes(&[]), ["info[PC0724]", "info[PC0724]"]);
     let namespace = "apiVersion: v1, kind: Namespace, metadata: {name: default}";
     assert_eq!(codes(&[namespace]), ["error[PC0340]", "error[PC0402]", "warning[PC0405]"]);
+}
+
+#[test]
+fn a_repository_is_read_with_the_namespaces_of_its_kustomizations() {
+    let ours = |document: &str| format!("{{apiVersion: gateway.networking.k8s.io/v1, {document}}}\n");
+    let kustomization =
+        |rest: &str| format!("apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n{rest}");
+    let route = ours(
+        "kind: HTTPRoute, metadata: {name: app}, spec: {parentRefs: [{name: web, namespace: network}], \
+         rules: [{backendRefs: [{name: app, port: 80}]}]}",
+    );
+    let renamed = "{apiVersion: v1, kind: Namespace, metadata: {name: _}}".to_owned();
+    let unused = "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: x}, data: {a: b}}"
+        .to_owned();
+    let encrypted = "{apiVersion: v1, kind: Secret, metadata: {name: token}, \
+        stringData: {a: 'ENC[AES256_GCM,data:AA==,type:str]'}, sops: {version: 3.9.0, mac: 'ENC[AES256_GCM,data:AA==]'}}";
+    let root = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        ("kustomization.yaml", kustomization("namespace: outside")),
+        ("apps/class.yaml", ours(CLASS)),
+        ("apps/plain.yaml", route.clone()),
+        ("apps/network/kustomization.yaml", kustomization("namespace: network")),
+        ("apps/network/namespace.yaml", renamed.clone()),
+        ("apps/network/gateway/kustomization.yaml", kustomization("resources: [web.yaml]")),
+        ("apps/network/gateway/web.yaml", ours(WEB)),
+        ("apps/network/route.yaml", route.clone()),
+        ("apps/network/settings.yaml", unused.clone()),
+        ("apps/shop/kustomization.yaml", kustomization("namespace: shop")),
+        ("apps/shop/namespace.yaml", renamed),
+        ("apps/shop/route.yaml", route),
+        ("apps/shop/settings.yaml", unused),
+        ("apps/shop/token.sops.yaml", encrypted.to_owned()),
+    ] {
+        let path = root.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    let found = check_path(&root.path().join("apps"));
+    assert_eq!(
+        found[0],
+        "warning[PC0115]: a kustomization that has not been built: only its namespace is applied"
+    );
+    let found = found.iter().filter(|line| !line.starts_with("warning[PC0115]"));
+    let subjects: Vec<&str> = found.filter_map(|line| line.split(" spec.").next()).collect();
+    assert_eq!(
+        subjects,
+        [
+            "error[PC0402] HTTPRoute/default/app",
+            "error[PC0402] HTTPRoute/shop/app",
+            "info[PC0724] HTTPRoute/default/app",
+            "info[PC0724] HTTPRoute/network/app",
+            "info[PC0724] HTTPRoute/shop/app",
+        ]
+    );
+}
+
+#[test]
+fn a_policy_may_target_a_route_that_a_chart_creates() {
+    let policy = "apiVersion: gateway.envoyproxy.io/v1alpha1, kind: BackendTrafficPolicy, metadata: {name: p}, \
+        spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: app}]}";
+    let note = "info[PC0724] BackendTrafficPolicy/default/p spec.targetRefs[0]: HTTPRoute/default/app is not in these files";
+    let found = check(&[CLASS, WEB, policy]);
+    assert_eq!(found.iter().filter(|line| !line.contains("PC0450")).collect::<Vec<_>>(), [note]);
 }

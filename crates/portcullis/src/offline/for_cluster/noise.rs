@@ -1,0 +1,49 @@
+//! Findings about files that do not matter for the Gateways of a cluster.
+
+use portcullis_api::admission::rules::INGRESS_NOT_READ;
+use portcullis_api::{Diagnostic, Kind, ObjectKey};
+use portcullis_files::rules::{DUPLICATE, ENCRYPTED_SECRET, KUSTOMIZATION, PLACEHOLDER};
+use portcullis_store::{Bucket, Store};
+
+use crate::lint::NO_ENDPOINTS;
+
+/// The name that repositories give a Namespace which kustomize renames.
+const RENAMED_NAMESPACE: &str = "_";
+
+pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
+    // Another controller may serve an Ingress, endpoints come by themselves, and the deployment tool decrypts Secrets.
+    if [&INGRESS_NOT_READ, &NO_ENDPOINTS, &ENCRYPTED_SECRET].contains(&finding.rule) {
+        return true;
+    }
+    let Some(object) = &finding.object else { return false };
+    let is_of_layout = [&DUPLICATE, &PLACEHOLDER].contains(&finding.rule);
+    match object.kind {
+        Kind::Namespace => is_of_layout || *object.name == *RENAMED_NAMESPACE,
+        Kind::Service | Kind::Secret | Kind::ConfigMap => is_of_layout && !is_referred_to(object, store),
+        _ => false,
+    }
+}
+
+/// An EndpointSlice does not count: it belongs to its Service.
+fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
+    let mut kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::EndpointSlice);
+    kinds.any(|kind| {
+        store.count(&Bucket::referring(*kind, object.clone()))
+            + store.count(&Bucket::attached(*kind, object.clone()))
+            > 0
+    })
+}
+
+/// Rewords what is said about unrendered files: a kustomization's namespace is applied, and a command keeps the option.
+pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
+    if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
+        finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();
+    }
+    match finding.hint().split_once("portcullis check -") {
+        Some((before, after)) if !after.starts_with('-') => {
+            let hint = format!("{before}portcullis check --for cluster -{after}");
+            finding.with_hint(hint)
+        }
+        _ => finding,
+    }
+}
