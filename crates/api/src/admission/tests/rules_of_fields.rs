@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{admission::admit_stored, admission::rules, kind::Kind};
+use crate::{admission::admit, admission::admit_stored, admission::rules, kind::Kind};
 
 /// A kind, its spec, and the findings: `code path`.
 type Case = (Kind, Value, &'static [&'static str]);
@@ -315,6 +315,22 @@ fn envoy_proxies() -> Vec<Case> {
     ]
 }
 
+/// A removed field, a policy of another implementation and an Ingress.
+fn check_what_is_not_read(codes: &mut BTreeSet<&'static str>) {
+    let session = rule(&json!({"sessionPersistence": {"idleTimeout": "1m"}}));
+    for (api_version, kind, spec, code) in [
+        ("gateway.networking.k8s.io/v1", "HTTPRoute", session, "PC0260"),
+        ("example.com/v1", "Auth", json!({"targetRef": {"kind": "Gateway", "name": "web"}}), "PC0261"),
+        ("networking.k8s.io/v1", "Ingress", json!({}), "PC0262"),
+    ] {
+        let object =
+            json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}, "spec": spec});
+        let found: Vec<_> = admit(object).diagnostics.iter().map(|found| found.rule.code).collect();
+        assert_eq!(found, [code], "{kind}");
+        codes.extend(found);
+    }
+}
+
 #[test]
 fn each_rule_of_a_field_is_broken_by_what_it_forbids() {
     let mut codes = BTreeSet::new();
@@ -324,6 +340,7 @@ fn each_rule_of_a_field_is_broken_by_what_it_forbids() {
     check(gateways(), &mut codes);
     check(backends(), &mut codes);
     check(envoy_proxies(), &mut codes);
+    check_what_is_not_read(&mut codes);
     // The rules of prefixes and of kinds that do not exist or are not read are in the cases next door.
     codes.extend(["PC0224", "PC0247", "PC0254"]);
     let particular = rules::all().into_iter().map(|rule| rule.code).filter(|code| *code >= "PC0220");
