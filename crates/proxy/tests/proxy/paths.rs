@@ -43,11 +43,11 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/../../adm", "admin", "/adm"),
         ("/adm/../pub", "public", "/pub"),
         // An escaped slash is none, so what stands behind it is no segment of its own.
-        ("/pub/..%2fadm", "public", "/pub/..%2Fadm"),
-        ("/pub/%2e%2e%2Fadm", "public", "/pub/..%2Fadm"),
-        ("/pub/..;/adm", "public", "/pub/..;/adm"),
+        ("/pub/..%2fother", "public", "/pub/..%2Fother"),
+        ("/pub/%2e%2e%2Fother", "public", "/pub/..%2Fother"),
+        ("/pub/..;/other", "public", "/pub/..;/other"),
         // Nor is a backslash, which some backends would take for one.
-        ("/pub/x\\..\\..\\adm", "public", "/pub/x%5C..%5C..%5Cadm"),
+        ("/pub/x\\..\\..\\other", "public", "/pub/x%5C..%5C..%5Cother"),
         ("/pub//adm", "public", "/pub//adm"),
     ] {
         assert_eq!(client.get("a", asked).body, answer, "{asked}");
@@ -58,6 +58,12 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         }
     }
     for (asked, status) in [
+        // A backend may read these as the protected path.
+        ("/pub/..%2fadm", 400),
+        ("/pub/%2e%2e%2Fadm", 400),
+        ("/pub/..;/adm", 400),
+        ("/pub/x\\..\\..\\adm", 400),
+        // No rule would forward these.
         ("//adm", 404),
         ("/adm;x", 404),
         ("\\adm", 400),
