@@ -8,6 +8,7 @@
 //! together), `watch::follower` (when to read again), [`rules`] (what can be wrong), [`limits`] (what is too much).
 #![forbid(unsafe_code)]
 
+mod cap;
 mod contents;
 mod corpus;
 mod encoding;
@@ -24,6 +25,7 @@ mod tree;
 mod watch;
 mod yaml;
 
+pub use cap::capped;
 pub use io_words::io_words;
 pub use load::{Loaded, load, load_with_kustomize_namespaces, read};
 pub use sources::Sources;

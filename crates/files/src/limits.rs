@@ -22,6 +22,9 @@ pub const ALIAS_NODES: usize = 400_000;
 /// For each this many bytes of a file they may add one more node, so that large files can use them throughout.
 pub const FILE_BYTES_PER_ALIAS_NODE: usize = 4;
 
+/// Nodes that an aliased `{}` counts as: defaults make a whole rule or match of it.
+pub const EMPTY_MAPPING_NODES: usize = 8;
+
 /// Bytes of text that aliases and merge keys may add to a file, beyond its own size.
 pub const ALIAS_BYTES: usize = 8 * 1024 * 1024;
 

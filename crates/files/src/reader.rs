@@ -1,14 +1,14 @@
 //! Reads what has changed in the tree into the corpus.
 
+use crate::cap::capped;
 use crate::contents::{self, Contents};
 use crate::corpus::{Corpus, Identity};
 use crate::io_words::io_words;
 use crate::kustomize::{FolderNamespaces, Patches};
-use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_TOOL_WARNINGS};
-use crate::rules::{HELM_CHART, KUSTOMIZATION, POSSIBLY_TRUNCATED, UNREADABLE};
+use crate::limits::MAX_FILE_BYTES;
+use crate::rules::{POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::Sources;
 use crate::tree::{Cause, Seen, Tree, Watch};
-use portcullis_api::diagnostic::Capped;
 use portcullis_api::{Diagnostic, FieldPath, Position};
 use portcullis_store::Change;
 use std::collections::HashSet;
@@ -156,25 +156,6 @@ impl Reader {
         diagnostics.extend(capped(of_files));
         diagnostics
     }
-}
-
-/// Applies the cap of each file also to what is found across files, such as duplicates, and the cap on warnings about
-/// tools. Takes and gives diagnostics in the order of their positions.
-fn capped(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    let (mut all, mut of_tools) = (Vec::new(), Capped::new(MAX_TOOL_WARNINGS));
-    let (mut file, mut of_file) = (None, Capped::new(MAX_DIAGNOSTICS_PER_RULE));
-    for diagnostic in diagnostics {
-        let its_file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
-        if its_file != file {
-            file = its_file;
-            all.extend(std::mem::replace(&mut of_file, Capped::new(MAX_DIAGNOSTICS_PER_RULE)).into_vec());
-        }
-        let is_of_tool = [&KUSTOMIZATION, &HELM_CHART].contains(&diagnostic.rule);
-        if is_of_tool { &mut of_tools } else { &mut of_file }.push(diagnostic);
-    }
-    all.extend(of_file.into_vec().into_iter().chain(of_tools.into_vec()));
-    all.sort_by(|one, other| one.position.cmp(&other.position));
-    all
 }
 
 fn read(path: &Path) -> io::Result<(Vec<u8>, Option<Identity>)> {

@@ -1,15 +1,15 @@
 //! Regular expressions in the subset that all engines share.
 
+mod automaton;
 mod compiled;
 mod repetition;
 
 use std::sync::Arc;
 
-use regex_automata::meta::Regex;
-use regex_automata::nfa::thompson::WhichCaptures;
-use regex_automata::util::syntax;
 use regex_syntax::ast::{self, Ast};
+use regex_syntax::hir::translate::TranslatorBuilder;
 
+use automaton::Automaton;
 use compiled::Compiled;
 
 /// A regular expression that matches a whole text, in time linear in the text.
@@ -60,19 +60,9 @@ impl Pattern {
         if let Some(compiled) = Compiled::find(text) {
             return Ok(Pattern(compiled));
         }
-        parse(text)?;
-        // Nothing reads capture groups, and the one-pass DFA that serves them is the largest part by far.
-        let config = Regex::config()
-            .utf8_empty(false)
-            .which_captures(WhichCaptures::Implicit)
-            .onepass(false)
-            .nfa_size_limit(Some(Self::MAX_BYTES));
-        let regex = Regex::builder()
-            .syntax(syntax::Config::new().unicode(false).utf8(false).dot_matches_new_line(false))
-            .configure(config)
-            .build(&format!("^(?:{text})$"))
-            .map_err(|error| describe(&error))?;
-        Ok(Pattern(Compiled::intern(text, regex)))
+        let hir = TranslatorBuilder::new().unicode(false).utf8(false).build().translate(text, &parse(text)?);
+        let hir = hir.map_err(|error| PatternError::syntax(error.kind().to_string()))?;
+        Ok(Pattern(Compiled::intern(text, Automaton::new(hir)?)))
     }
 
     /// The bytes that counted repetitions (`x{1000}`) add to an expression when it is compiled, estimated from its text
@@ -105,7 +95,7 @@ impl Pattern {
     /// As [`Pattern::new`], with the size estimated.
     pub fn validate(text: &str) -> Result<(), PatternError> {
         Self::superset(text)?;
-        // The estimate is of two automata, the limit of each.
+        // The estimate includes the slack of allocation, and the limit does not.
         let fits = Self::repetition_bytes(text) <= 2 * Self::MAX_BYTES;
         if fits { Ok(()) } else { Err(PatternError(Reason::TooLarge)) }
     }
@@ -119,7 +109,7 @@ impl Pattern {
     /// Whether the whole text matches.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        self.0.regex.is_match(text)
+        self.0.automaton.matches(text)
     }
 }
 
@@ -131,7 +121,7 @@ impl PartialEq for Pattern {
 
 impl Eq for Pattern {}
 
-/// Parses an expression on its own, so that an unbalanced `)` cannot end the group that anchors it.
+/// Parses an expression of the common subset.
 fn parse(text: &str) -> Result<Ast, PatternError> {
     let ast = ast::parse::Parser::new().parse(text).map_err(|error| parse_fault(&error))?;
     reject_rust_only(&ast)?;
@@ -141,16 +131,6 @@ fn parse(text: &str) -> Result<Ast, PatternError> {
 /// In one line, since conditions and diagnostics quote it; the error's own text draws the expression.
 fn parse_fault(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
-}
-
-fn describe(error: &regex_automata::meta::BuildError) -> PatternError {
-    match (error.syntax_error(), error.size_limit()) {
-        (Some(regex_syntax::Error::Parse(error)), _) => parse_fault(error),
-        (Some(regex_syntax::Error::Translate(error)), _) => PatternError::syntax(error.kind().to_string()),
-        (Some(other), _) => PatternError::syntax(other.to_string()),
-        (None, Some(_)) => PatternError(Reason::TooLarge),
-        (None, None) => PatternError::syntax(error.to_string()),
-    }
 }
 
 /// What Rust's syntax takes and RE2's does not: class operations `[a&&b]`, nested classes and comments by `x`.
@@ -242,15 +222,18 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_covers_what_repetitions_add_and_is_at_most_four_times_that() {
-        let memory = |text: &str| Pattern::new(text).unwrap().0.regex.memory_usage();
+    fn the_estimate_covers_what_repetitions_add_with_the_slack_of_allocation() {
+        let memory = |text: &str| Pattern::new(text).unwrap().0.automaton.memory_usage();
         for operand in
             ["a", "abc", ".", "[a-z0-9-]", "(a|bc|[de]f)", "(?i:word)", r"(\w+/)", "[acegikmoqsuwy]"]
         {
             for count in ["{200}", "{1,200}", "{200,}"] {
                 let text = format!("{operand}{count}");
                 let (added, estimate) = (memory(&text) - memory(operand), Pattern::repetition_bytes(&text));
-                assert!(added <= estimate + 256 && estimate <= 4 * added, "{text}: {added}, not {estimate}");
+                assert!(
+                    added * 3 / 2 <= estimate && estimate <= 5 * added,
+                    "{text}: {added}, not {estimate}"
+                );
             }
         }
     }

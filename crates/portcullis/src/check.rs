@@ -57,6 +57,7 @@ enum Format {
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, Failure> {
         let (found, objects) = self.check(Timestamp::now().as_second())?;
+        let found = sorted(portcullis_files::capped(found));
         match self.output {
             Format::Text => output::print(&text(&found, self.notes, objects, Paint::stdout()))?,
             Format::Json => output::print_json(&diagnostics_json(&found))?,
@@ -125,6 +126,21 @@ mod tests {
     fn checked(yaml: &str) -> String {
         let (offline, _) = Offline::of(yaml);
         text(&findings(&offline, 0), false, offline.written(), Paint::PLAIN)
+    }
+
+    #[test]
+    fn the_last_line_counts_what_is_past_the_cap_too() {
+        let route = |index| {
+            format!(
+                "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n"
+            )
+        };
+        let said = checked(&(0..250).map(route).collect::<String>());
+        assert_eq!(said.matches("error[PC0208]").count(), 201);
+        assert!(
+            said.contains("and 50 more: a text of the wrong form") && said.contains(" 250 errors"),
+            "{said}"
+        );
     }
 
     #[test]

@@ -8,10 +8,13 @@ mod references;
 #[cfg(test)]
 pub(crate) mod sample;
 
+use std::collections::HashMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_files::Sources;
+use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
 use portcullis_store::Store;
 
@@ -81,7 +84,14 @@ impl Offline {
         let references = References::new(&self.store, &self.refusals);
         let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
         let resolved = without_consequences(resolved.collect(), &self.store);
-        let resolved = resolved.into_iter().map(|found| references.explain(self.sources.place(found)));
+        // Looking for a near name reads every object of a kind: it is done only for as many findings as are shown.
+        let mut explained: HashMap<_, usize> = HashMap::new();
+        let resolved = resolved.into_iter().map(|found| self.sources.place(found)).map(|found| {
+            let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
+            let count = explained.entry((file, found.rule.code)).or_default();
+            *count += 1;
+            if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
+        });
         self.refusals.iter().cloned().chain(resolved).collect()
     }
 }

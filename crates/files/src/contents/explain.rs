@@ -53,11 +53,13 @@ pub(super) fn invisible_name(object: &Node, findings: &[Diagnostic]) -> Option<D
     in_type.or_else(|| findings.iter().find_map(|finding| in_key(&finding.path))).or_else(at_top)
 }
 
-/// A syntax error with the invisible character of the lines that lead to it, if they have one.
+/// A syntax error with what pasting has left in the lines that lead to it: an invisible character, or a code fence.
 pub(super) fn syntax_error(diagnostic: &mut Diagnostic, lines: &[(u32, &str)]) {
     let in_line = |(number, line): &(u32, &str)| Some((*number, invisible::find(line.split('#').next()?)?));
     if let Some((number, character)) = lines.iter().rev().find_map(in_line) {
         diagnostic.message = format!("{}; line {number} contains {character}", diagnostic.message);
         diagnostic.hint = Some(invisible::HINT.to_owned());
+    } else if lines.last().is_some_and(|(_, line)| line.starts_with("```")) {
+        diagnostic.hint = Some("remove the lines with ```: they are Markdown's code fence".to_owned());
     }
 }

@@ -10,12 +10,15 @@ pub(super) struct Size {
     pub(super) nodes: usize,
     /// Of the text of scalars.
     pub(super) bytes: usize,
+    /// Further nodes that an alias to it is charged, for the defaults that fill its empty mappings.
+    pub(super) defaults: usize,
 }
 
 impl std::ops::AddAssign for Size {
     fn add_assign(&mut self, other: Self) {
         self.nodes = self.nodes.saturating_add(other.nodes);
         self.bytes = self.bytes.saturating_add(other.bytes);
+        self.defaults = self.defaults.saturating_add(other.defaults);
     }
 }
 
@@ -28,14 +31,17 @@ pub(super) struct Budget {
 impl Budget {
     /// The budget of a text of this many bytes.
     pub(super) fn of_text(bytes: usize) -> Self {
-        let limit =
-            Size { nodes: ALIAS_NODES + bytes / FILE_BYTES_PER_ALIAS_NODE, bytes: ALIAS_BYTES + bytes };
+        let limit = Size {
+            nodes: ALIAS_NODES + bytes / FILE_BYTES_PER_ALIAS_NODE,
+            bytes: ALIAS_BYTES + bytes,
+            defaults: 0,
+        };
         Self { limit, spent: Size::default() }
     }
 
     /// Charges an expansion.
     pub(super) fn spend(&mut self, size: Size, place: Place) -> Result<(), Fault> {
-        self.spent += size;
+        self.spent += Size { nodes: size.nodes.saturating_add(size.defaults), ..size };
         if !self.is_exhausted() {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use super::budget::{Budget, Size};
 use super::scalar::{self, Resolved, Tag};
 use super::{Content, Document, Fault, Node, Place, mapping};
-use crate::limits::{MAX_DEPTH, MAX_DOCUMENT_NODES, MAX_OBJECT_NODES};
+use crate::limits::{EMPTY_MAPPING_NODES, MAX_DEPTH, MAX_DOCUMENT_NODES, MAX_OBJECT_NODES};
 use crate::rules::TOO_LARGE;
 use granit_parser::{Event, Marker, Options, Parser, ScalarStyle, ScanError, Span, StrInput};
 use portcullis_api::diagnostic::grouped;
@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 /// Hands over the documents of a stream that begins at `start` of its file, in order.
 ///
-/// What is wrong in one spoils that one: after an error of syntax the next `---` begins anew. An exhausted budget ends
+/// What is wrong in one spoils that one: after an error of syntax the next `---` begins anew. A limit on size ends
 /// the stream.
 pub(super) fn parse(text: &str, start: Place, budget: &mut Budget, take: &mut dyn FnMut(Document)) {
     let mut parser = Parser::new_from_str_with_options(text, options());
@@ -26,8 +26,9 @@ pub(super) fn parse(text: &str, start: Place, budget: &mut Budget, take: &mut dy
             Ok(Ok(node)) if node.is_null() => {}
             Ok(document) => take(document),
             Err(Stop(fault)) => {
+                let is_past_limit = fault.rule == &TOO_LARGE || budget.is_exhausted();
                 take(Err(vec![fault]));
-                if budget.is_exhausted() {
+                if is_past_limit {
                     break;
                 }
                 match parser.proceed_next_document() {
@@ -90,7 +91,7 @@ struct Finished {
 
 impl Finished {
     fn scalar(node: Node, bytes: usize) -> Self {
-        Self { node, size: Size { nodes: 1, bytes }, listed: 0 }
+        Self { node, size: Size { nodes: 1, bytes, defaults: 0 }, listed: 0 }
     }
 }
 
@@ -198,17 +199,29 @@ impl<'b> Composer<'b> {
             Some(Items::Mapping { key: Some(key), .. }) => key.node.as_str() == Some("items"),
             _ => false,
         };
-        self.open.push(Open { place, anchor, size: Size { nodes: 1, bytes: 0 }, listed: 0, is_items, items });
+        self.open.push(Open {
+            place,
+            anchor,
+            size: Size { nodes: 1, ..Size::default() },
+            listed: 0,
+            is_items,
+            items,
+        });
         Ok(None)
     }
 
     fn end(&mut self) -> Result<Option<Node>, Stop> {
-        let Some(Open { place, anchor, size, listed, items, .. }) = self.open.pop() else { return Ok(None) };
+        let Some(Open { place, anchor, mut size, listed, items, .. }) = self.open.pop() else {
+            return Ok(None);
+        };
         let content = match items {
             Items::Sequence(items) => Content::Sequence(items.into()),
             Items::Mapping { pairs, .. } => {
+                if pairs.is_empty() {
+                    size.defaults = EMPTY_MAPPING_NODES - 1;
+                }
                 // Merge keys within each other copy the same entries at every level, without any alias.
-                let copied = Size { nodes: mapping::merged_entries(&pairs), bytes: 0 };
+                let copied = Size { nodes: mapping::merged_entries(&pairs), ..Size::default() };
                 self.budget.spend(copied, place).map_err(Stop)?;
                 Content::Mapping(mapping::entries(pairs, &mut self.faults).into())
             }

@@ -64,6 +64,13 @@ fn merge_keys_within_each_other_are_charged_without_any_alias() {
 }
 
 #[test]
+fn an_aliased_empty_mapping_is_charged_for_its_defaults() {
+    let text = |aliases| repeated("a", &format!("[{}]", "{},".repeat(1_000)), aliases);
+    assert_eq!(read(Path::new("a.yaml"), text(51).as_bytes()).diagnostics[0].rule.code, "PC0112");
+    assert_eq!(rejection(&text(52)), past_alias_nodes(&text(52)));
+}
+
+#[test]
 fn errors_that_aliases_multiply_are_counted() {
     let headers = format!("{{headers: {}}}", repeated("h", "{bad: 1}", 16));
     let rules = repeated("r", &format!("{{matches: {}}}", repeated("m", &headers, 64)), 16);

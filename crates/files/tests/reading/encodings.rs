@@ -91,3 +91,9 @@ fn an_invisible_character_is_named_and_rejects_its_object() {
     let as_text = map("a", "1").replace('1', "1\u{a0}km").replacen("1\u{a0}km", "1", 1);
     assert_eq!(said_of("a.yaml", format!("# a\u{a0}comment\n{as_text}").as_bytes()), [""; 0]);
 }
+
+#[test]
+fn a_markdown_code_fence_is_named() {
+    let loaded = read(Path::new("a.yaml"), format!("```yaml\n{}```\n", map("a", "1")).as_bytes());
+    assert_eq!(loaded.diagnostics[0].hint(), "remove the lines with ```: they are Markdown's code fence");
+}

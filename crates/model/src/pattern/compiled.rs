@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use regex_automata::meta::Regex;
+use super::automaton::Automaton;
 
 type Interned = BTreeMap<Arc<str>, Weak<Compiled>>;
 
@@ -17,7 +17,7 @@ fn interned() -> MutexGuard<'static, Interned> {
 #[derive(Debug)]
 pub(super) struct Compiled {
     pub(super) text: Arc<str>,
-    pub(super) regex: Regex,
+    pub(super) automaton: Automaton,
 }
 
 impl Compiled {
@@ -27,8 +27,8 @@ impl Compiled {
     }
 
     /// Shares an automaton for as long as somebody holds it.
-    pub(super) fn intern(text: &str, regex: Regex) -> Arc<Compiled> {
-        let compiled = Arc::new(Compiled { text: text.into(), regex });
+    pub(super) fn intern(text: &str, automaton: Automaton) -> Arc<Compiled> {
+        let compiled = Arc::new(Compiled { text: text.into(), automaton });
         interned().insert(Arc::clone(&compiled.text), Arc::downgrade(&compiled));
         compiled
     }

@@ -4,10 +4,10 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, Ast, RepetitionKind, RepetitionRange};
 use regex_syntax::hir::{Class, Hir, HirKind};
 
-/// Bytes of one NFA state, in the forward and the reverse automaton together.
+/// Bytes of one NFA state: twice its size, for the list of states grows by doubling.
 const STATE_BYTES: usize = 48;
 
-/// Bytes of one further transition of a state, in both automata.
+/// Bytes of one further transition of a state, likewise.
 const TRANSITION_BYTES: usize = 16;
 
 /// The estimated bytes that counted repetitions add to a compiled expression; 0 if it does not parse.

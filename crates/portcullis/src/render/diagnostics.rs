@@ -39,7 +39,10 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
 
 /// How many of each severity, such as `1 error, 2 warnings`; empty where there are none.
 pub(crate) fn tally(diagnostics: &[Diagnostic]) -> String {
-    let of = |severity| diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity).count();
+    let of = |severity| -> usize {
+        let found = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
+        found.map(|diagnostic| diagnostic.omitted.max(1)).sum()
+    };
     let parts = [
         (of(Severity::Error), "error", "errors"),
         (of(Severity::Warning), "warning", "warnings"),

@@ -77,7 +77,7 @@ fn a_rule_over_the_budget_keeps_its_requests() {
     store.apply(put(&json!({"HTTPRoute": "r", "parentRefs": [{"name": "gw"}], "rules": rules})));
     let resolved = resolve(&store, &engine());
     let mut failures = Vec::new();
-    let actions = [vec!["500 rule_invalid"; 9], vec!["redirect 302"]].concat();
+    let actions = [vec!["500 rule_invalid"; 9], vec!["redirect 302 https"]].concat();
     served::check(&json!({"rules": {"r": actions}}), &resolved.model, &mut failures);
     assert_eq!(failures, [""; 0]);
     let found = resolved.diagnostics[&key("r")]

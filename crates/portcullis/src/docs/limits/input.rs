@@ -14,7 +14,7 @@ process keeps serving the file's last good version. A node is a key, a scalar, a
 
 const DIAGNOSTICS: &str = "\n### Diagnostics\n\n\
 Findings past these numbers are counted in one more diagnostic of the same code (`and 4,000 more`). They still reject\n\
-their object. What is found about accepted objects, such as a missing Service, is in their status and is not capped.\n";
+their object, and count in the last line of `check`. Statuses are not capped.\n";
 
 const PATTERNS: &str = "\n### Regular expressions\n\n\
 These hold in a cluster too. An expression compiles to a size in proportion to its text, except for counted repetitions:\n\
@@ -60,9 +60,10 @@ type Row = (&'static str, String, &'static str);
 
 fn of_files() -> [Row; 8] {
     let alias_nodes = format!(
-        "{}, and 1 for each {} bytes of the file",
+        "{}, and 1 for each {} bytes of the file; `{{}}` counts as {}",
         grouped(files::ALIAS_NODES),
-        files::FILE_BYTES_PER_ALIAS_NODE
+        files::FILE_BYTES_PER_ALIAS_NODE,
+        files::EMPTY_MAPPING_NODES
     );
     let alias_bytes = format!("{} MiB, and the size of the file", files::ALIAS_BYTES >> 20);
     [
