@@ -28,8 +28,8 @@ pub const EMPTY_MAPPING_NODES: usize = 8;
 /// Bytes of text that aliases and merge keys may add to a file, beyond its own size.
 pub const ALIAS_BYTES: usize = 8 * 1024 * 1024;
 
-/// Nodes of all rejected objects of a file, which are kept as they were written: about 10,000 routes.
-pub const MAX_REJECTED_NODES: usize = 500_000;
+/// Nodes of all rejected objects of a file, which are kept and read again for what they cover: about 4,000 routes.
+pub const MAX_REJECTED_NODES: usize = 200_000;
 
 /// Diagnostics of one rule that are reported for one file; further ones are counted.
 pub const MAX_DIAGNOSTICS_PER_RULE: usize = 200;

@@ -107,8 +107,8 @@ fn the_diagnostics_of_a_file_are_capped_and_no_rejected_object_passes() {
 
 #[test]
 fn rejected_objects_have_a_budget_together() {
-    let one = |index| config_map(index, &format!("data: [{}]", "1,".repeat(200_000)));
-    let expected = "PC0109 the rejected objects up to here have more than 500,000 nodes; reading stops";
+    let one = |index| config_map(index, &format!("data: [{}]", "1,".repeat(80_000)));
+    let expected = "PC0109 the rejected objects up to here have more than 200,000 nodes; reading stops";
     assert_eq!(rejection(&documents(4, one)), expected);
 }
 
