@@ -297,7 +297,7 @@ spec:
       remote:
         url: "https://a.test/m.so"
         sha256: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
-  extraArgs: ["--a"]
+  extraArgs: ["--enable-core-dump"]
   filterOrder:
   - {name: envoy.filters.http.cors, before: envoy.filters.http.fault}
   - {name: envoy.filters.http.lua, after: envoy.filters.http.fault}

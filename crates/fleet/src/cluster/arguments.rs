@@ -91,7 +91,7 @@ pub(super) fn native(fleet: &Fleet, native: &Native) -> Vec<String> {
     let ending = Ending::of(settings);
     say("--drain-delay", written(ending.delay.saturating_add(ending.at_least)));
     say("--drain-timeout", written(ending.at_most.saturating_sub(ending.at_least)));
-    if let Some(threads) = settings.and_then(|settings| settings.concurrency) {
+    if let Some(threads) = settings.and_then(|settings| settings.concurrency).filter(|threads| *threads > 0) {
         say("--workers", threads.to_string());
     }
     if let Some(level) = native_level(settings) {
@@ -115,6 +115,9 @@ pub fn levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
     let others = levels.into_iter().flatten().filter(|(component, _)| &***component != "default");
     // What Envoy says at "misc" is about neither traffic nor configuration.
     let silenced = levels.is_none_or(|levels| !levels.contains_key("misc")).then(|| "misc:error".to_owned());
+    // Envoy does not start with both this option and levels of components.
+    let mut extra = settings.iter().flat_map(|settings| &settings.extra_args);
+    let silenced = silenced.filter(|_| extra.all(|argument| &**argument != "--enable-fine-grain-logging"));
     let components = others.map(|(component, level)| format!("{component}:{level}"));
     let components: Vec<String> = components.chain(silenced).collect();
     (default.as_str().to_owned(), components.join(","))

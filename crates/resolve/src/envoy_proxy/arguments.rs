@@ -1,5 +1,7 @@
 //! Arguments that an EnvoyProxy adds to Envoy's (`extraArgs`).
 
+use std::collections::BTreeSet;
+
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 
@@ -35,14 +37,118 @@ const TAKEN: &[(Option<char>, &str)] = &[
     (None, "version"),
 ];
 
-/// What is said of arguments that are not the user's to give.
-pub(super) fn findings(spec: &EnvoyProxySpec) -> impl Iterator<Item = Finding> {
-    let path = FieldPath::of("spec").field("extraArgs");
-    spec.extra_args.iter().enumerate().filter_map(move |(index, argument)| {
-        let taken = taken(argument)?;
-        let message = format!("spec.extraArgs[{index}]: --{taken} is set by Portcullis");
-        Some(Finding::new(&PROXY_VALUE, path.index(index), message))
-    })
+/// What follows an option.
+#[derive(Clone, Copy)]
+enum Value {
+    None,
+    Text,
+    Number,
+    OneOf(&'static [&'static str]),
+    /// `NAME:VALUE`. The option may be repeated.
+    Tag,
+}
+
+/// The other options of Envoy 1.40, as `envoy --help` lists them. It does not start with any argument beside these.
+const FREE: &[(&str, Value)] = &[
+    ("allow-unknown-fields", Value::None),
+    ("allow-unknown-static-fields", Value::None),
+    ("disable-extensions", Value::Text),
+    ("drain-strategy", Value::OneOf(&["gradual", "immediate"])),
+    ("enable-core-dump", Value::None),
+    (FINE_GRAIN, Value::None),
+    ("enable-mutex-tracing", Value::None),
+    ("file-flush-interval-msec", Value::Number),
+    ("file-flush-min-size-kb", Value::Number),
+    ("local-address-ip-version", Value::OneOf(&["v4", "v6"])),
+    ("log-format-escaped", Value::None),
+    ("log-path", Value::Text),
+    ("log-stacktrace-single-entry", Value::None),
+    ("parent-shutdown-time-s", Value::Number),
+    ("reject-unknown-dynamic-fields", Value::None),
+    ("skip-deprecated-logs", Value::None),
+    ("skip-hot-restart-on-no-parent", Value::None),
+    ("skip-hot-restart-parent-stats", Value::None),
+    ("stats-tag", Value::Tag),
+];
+
+/// The option that excludes log levels of components.
+const FINE_GRAIN: &str = "enable-fine-grain-logging";
+
+/// What is said of arguments that are not the user's to give, or with which Envoy would not start.
+pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
+    let finding = |index: usize, what: String| {
+        let path = FieldPath::of("spec").field("extraArgs").index(index);
+        Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {what}"))
+    };
+    let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
+    let ours = arguments.iter().enumerate().filter_map(|(index, argument)| Some((index, taken(argument)?)));
+    let ours: Vec<_> =
+        ours.map(|(index, name)| finding(index, format!("--{name} is set by Portcullis"))).collect();
+    if !ours.is_empty() {
+        return ours;
+    }
+    let has_components =
+        spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
+    first_fault(&arguments, has_components).map(|(index, what)| finding(index, what)).into_iter().collect()
+}
+
+/// A number of threads with which no pod of a fleet would start.
+pub(super) fn concurrency(spec: &EnvoyProxySpec) -> Option<Finding> {
+    let path = FieldPath::of("spec").field("concurrency");
+    (spec.concurrency? < 0).then(|| Finding::new(&PROXY_VALUE, path, "spec.concurrency must not be negative"))
+}
+
+/// The first argument at which Envoy would end, and why.
+fn first_fault(arguments: &[&str], has_components: bool) -> Option<(usize, String)> {
+    let mut seen = BTreeSet::new();
+    let mut rest = arguments.iter().copied().enumerate();
+    // Envoy skips empty arguments, and all after `--`.
+    while let Some((index, argument)) = rest.find(|(_, one)| !one.is_empty()).filter(|(_, one)| *one != "--")
+    {
+        let (option, joined) =
+            argument.split_once(' ').map_or((argument, None), |(one, value)| (one, Some(value)));
+        let Some((name, wanted)) = FREE.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
+        else {
+            let hint =
+                if option.contains('=') { "; write the option and its value as two arguments" } else { "" };
+            return Some((index, format!("Envoy has no option {option:?}{hint}")));
+        };
+        let value = match wanted {
+            Value::None => joined,
+            _ => joined.or_else(|| rest.next().map(|(_, value)| value)),
+        };
+        let fault = if !seen.insert(name) && !matches!(wanted, Value::Tag) {
+            Some("is given twice".to_owned())
+        } else if *name == FINE_GRAIN && has_components {
+            Some("excludes levels of components in spec.logging.level".to_owned())
+        } else {
+            wanted.fault(value)
+        };
+        if let Some(fault) = fault {
+            return Some((index, format!("--{name} {fault}")));
+        }
+    }
+    None
+}
+
+impl Value {
+    /// What is wrong with what was given, if anything.
+    fn fault(self, given: Option<&str>) -> Option<String> {
+        let is_tag = |(name, value): (&str, &str)| {
+            name.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !value.is_empty() && !value.contains('.')
+        };
+        let (fits, wanted) = match self {
+            Value::None => (given.is_none(), "no value".to_owned()),
+            Value::Text => (given.is_some(), "a value".to_owned()),
+            Value::Number => (given.is_some_and(|given| given.parse::<u32>().is_ok()), "a number".to_owned()),
+            Value::OneOf(words) => (given.is_some_and(|given| words.contains(&given)), words.join(" or ")),
+            Value::Tag => (
+                given.and_then(|given| given.split_once(':')).is_some_and(is_tag),
+                "NAME:VALUE, a name of letters and digits and a value without dots".to_owned(),
+            ),
+        };
+        (!fits).then(|| format!("takes {wanted}"))
+    }
 }
 
 /// The option that an argument is, in any spelling: `--mode`, `--mode=validate`, `--mode validate` (Envoy takes an option
@@ -60,6 +166,32 @@ fn taken(argument: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Envoy 1.40 starts with those that have no fault here, and with none of the others.
+    #[test]
+    fn an_argument_at_which_envoy_would_end_is_named() {
+        let tag = "--stats-tag takes NAME:VALUE, a name of letters and digits and a value without dots";
+        let joined = "Envoy has no option \"--drain-strategy=immediate\"; write the option and its value as two arguments";
+        for (arguments, fault) in [
+            (&["--drain-strategy", "immediate", "--enable-core-dump", ""][..], None),
+            (&["--drain-strategy immediate", "--stats-tag", "a:b", "--stats-tag", "a:c-d"], None),
+            (&["--", "anything"], None),
+            (&["--bogus"], Some((0, "Envoy has no option \"--bogus\""))),
+            (&["--enable-core-dump", "yes"], Some((1, "Envoy has no option \"yes\""))),
+            (&["--drain-strategy=immediate"], Some((0, joined))),
+            (&["--drain-strategy", "soon"], Some((0, "--drain-strategy takes gradual or immediate"))),
+            (&["--log-path"], Some((0, "--log-path takes a value"))),
+            (&["--parent-shutdown-time-s", "1s"], Some((0, "--parent-shutdown-time-s takes a number"))),
+            (&["--enable-core-dump", "--enable-core-dump"], Some((1, "--enable-core-dump is given twice"))),
+            (&["--stats-tag", "a_b:c"], Some((0, tag))),
+            (&["--stats-tag", "a:b.c"], Some((0, tag))),
+        ] {
+            let found = first_fault(arguments, false);
+            assert_eq!(found.as_ref().map(|(index, what)| (*index, &**what)), fault, "{arguments:?}");
+        }
+        let fine = ["--enable-fine-grain-logging"];
+        assert_eq!([false, true].map(|components| first_fault(&fine, components).is_some()), [false, true]);
+    }
 
     #[test]
     fn an_option_is_known_in_any_spelling() {

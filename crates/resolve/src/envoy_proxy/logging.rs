@@ -7,11 +7,21 @@ use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 
 use super::effect::FieldEffect;
-use crate::causes::PROXY_FIELD_NOT_YET;
+use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_VALUE};
 use crate::finding::Finding;
 
 /// The level of all that has none of its own.
 const DEFAULT: &str = "default";
+
+/// The components that Envoy 1.40 lists at `/logging`. It does not start with a level for any other.
+const ENVOY_COMPONENTS: &str = "\
+    a2a admin ai_protocol_manager alternate_protocols_cache assert aws backtrace basic_auth cache_filter \
+    client compression config conn_handler connection credential_injector decompression dns dubbo \
+    dynamic_modules envoy_bug ext_authz ext_proc file filter forward_proxy geolocation golang grpc \
+    happy_eyeballs hc health_checker http http2 hystrix init io ip_tagging json_rpc jwt kafka \
+    key_value_store local_rate_limit lua main matcher mcp misc mongo multi_connection notification \
+    oauth2 pool quic quic_stream rate_limit_quota rbac rds redis rocketmq router runtime secret sse \
+    stats stats_sinks tap testing thrift tracing udp upstream wasm websocket";
 
 /// Components that an engine does not know, where it has levels at all.
 pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, FieldEffect>) -> Vec<Finding> {
@@ -19,10 +29,17 @@ pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, F
         matches!(effects.get("logging.level"), Some(FieldEffect::Takes | FieldEffect::OfProcess));
     let is_envoy = effects.get("filterOrder") != Some(&FieldEffect::OtherEngine);
     let levels = spec.logging.iter().flat_map(|logging| logging.level.keys());
-    let unknown = levels.filter(|component| has_levels && !is_envoy && &***component != DEFAULT);
+    let unknown = levels.filter(|component| has_levels && &***component != DEFAULT);
+    let unknown = unknown
+        .filter(|component| !is_envoy || !ENVOY_COMPONENTS.split(' ').any(|known| known == &***component));
     let path = FieldPath::of("spec").fields("logging.level");
     let finding = |component: &Arc<str>| {
         let path = path.field(component);
+        if is_envoy {
+            let known = ENVOY_COMPONENTS.replace(' ', ", ");
+            let message = format!("{path}: Envoy has no such log component; it has {DEFAULT}, {known}");
+            return Finding::new(&PROXY_VALUE, path, message);
+        }
         let message = format!("{path} has no effect: this engine logs all from the level of {DEFAULT} on");
         Finding::new(&PROXY_FIELD_NOT_YET, path, message)
     };
@@ -53,5 +70,20 @@ mod tests {
         );
         assert_eq!(told(Engine::envoy_fleets(UpstreamScope::Anywhere)), [""; 0]);
         assert_eq!(told(Engine::native_in_cluster(UpstreamScope::Anywhere)), [""; 0]);
+    }
+
+    /// Envoy would end at once, so the EnvoyProxy is invalid.
+    #[test]
+    fn a_component_that_envoy_lacks_is_invalid() {
+        let levels =
+            serde_json::json!({"logging": {"level": {"bogus": "debug", "http": "debug", "HTTP": "off"}}});
+        let spec: EnvoyProxySpec = serde_json::from_value(levels).unwrap();
+        for engine in [Engine::envoy_from_files(), Engine::envoy_fleets(UpstreamScope::Anywhere)] {
+            let findings = findings(&spec, &engine.capabilities.envoy_proxy);
+            let told: Vec<_> =
+                findings.iter().map(|found| (found.path.to_string(), found.cause.reason)).collect();
+            let invalid = |name| (format!("spec.logging.level.{name}"), "InvalidParameters");
+            assert_eq!(told, [invalid("HTTP"), invalid("bogus")]);
+        }
     }
 }

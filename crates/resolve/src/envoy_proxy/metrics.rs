@@ -33,7 +33,11 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let path = FieldPath::of("spec").fields("telemetry.metrics");
     let patterns = metrics.matches.iter().enumerate().filter_map(|(index, wanted)| {
         let is_pattern = wanted.match_type == Some(StringMatchType::RegularExpression);
-        let error = is_pattern.then(|| Pattern::validate(&wanted.value).err()).flatten()?;
+        let is_exact = matches!(wanted.match_type, None | Some(StringMatchType::Exact));
+        let error = match wanted.value.is_empty() && !is_exact && engine.every_telemetry_format {
+            true => "must not be empty".to_owned(),
+            false => is_pattern.then(|| Pattern::validate(&wanted.value).err()).flatten()?.to_string(),
+        };
         let path = path.field("matches").index(index).field("value");
         let message = format!("{path}: {error}");
         Some(Finding::new(&PROXY_VALUE, path, message))

@@ -69,6 +69,7 @@ impl Query for Judged {
         }
         if view.engine().placement == Placement::Fleets {
             findings.extend(container_ports(&proxy.spec));
+            findings.extend(arguments::concurrency(&proxy.spec));
         }
         findings.extend(bootstrap::findings(&proxy.spec, view.engine().capabilities.bootstrap));
         findings.extend(access_logs::findings(&proxy.spec, &view.engine().capabilities));
