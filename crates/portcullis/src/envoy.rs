@@ -2,24 +2,27 @@
 
 pub(crate) mod authorities;
 pub(crate) mod bootstrap;
+pub(crate) mod log_relay;
 pub(crate) mod metric_sinks;
+pub(crate) mod over_limit;
 mod process;
 mod refusals;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
 use portcullis_xds::{
     Audience, DroppedRule, Event, RefusalReason, Resource, ResourceType, Server, Settings, Translator,
-    address_of,
+    address_of, rules_over_limit,
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::control::DataPlane;
+use log_relay::LogRelays;
 pub(crate) use process::{EnvoyOptions, Launch, Running, Start};
 pub(crate) use refusals::{Complaints, Refusals, object};
 
@@ -28,6 +31,7 @@ pub(crate) struct EnvoyPlane {
     server: Server,
     port_offset: u16,
     state: Arc<Mutex<State>>,
+    relays: Mutex<LogRelays>,
 }
 
 /// What an Envoy said.
@@ -63,12 +67,26 @@ impl EnvoyPlane {
         };
         let state = Arc::new(Mutex::new(state));
         tokio::spawn(listen(events, Arc::clone(&state), port_offset));
-        (Arc::new(Self { server, port_offset, state }), Said { reports: said, refusals })
+        (
+            Arc::new(Self { server, port_offset, state, relays: Mutex::default() }),
+            Said { reports: said, refusals },
+        )
     }
 
     /// Where Envoys take their resources from.
     pub(crate) fn server(&self) -> &Server {
         &self.server
+    }
+
+    /// What takes the logs of the Envoy that may block.
+    fn relays(&self) -> MutexGuard<'_, LogRelays> {
+        self.relays.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes what an Envoy that has ended logged last.
+    pub(crate) async fn flush_logs(&self) {
+        let relays = std::mem::take(&mut *self.relays());
+        let _ = tokio::task::spawn_blocking(|| relays.finish()).await;
     }
 }
 
@@ -76,8 +94,9 @@ impl DataPlane for EnvoyPlane {
     fn apply(&self, model: &Arc<Model>) {
         // A panic half-way leaves the snapshot before, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let snapshot = state.translator.update(model).clone();
-        let changes = state.refusals.publish(None, Some(&snapshot));
+        let snapshot = state.translator.update(&self.relays().model(model)).clone();
+        let mut changes = state.refusals.publish(None, Some(&snapshot));
+        changes.extend(state.refusals.limit("", rules_over_limit(model)));
         state.tell(changes);
         self.server.publish(Audience::Everyone, Arc::new(snapshot));
         let beyond = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
@@ -118,6 +137,9 @@ pub(crate) fn log_refusal(event: &Event) {
         Event::Refused { reason: RefusalReason::Invalid, kind, resource, message, .. } => {
             refused(*kind, resource, message);
         }
+        Event::Refused { reason: RefusalReason::AccessLog, resource, message, .. } => {
+            tracing::error!(listener = %resource.name, "Envoy serves without an access log that it rejects: {message}");
+        }
         Event::Dropped { table, rules, .. } => {
             for DroppedRule { rule, message } in rules {
                 let (route, index) = (&rule.route, rule.index);
@@ -141,6 +163,7 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
             let failure = match reason {
                 RefusalReason::CannotBind => bind_failure(message),
                 RefusalReason::Invalid => BindFailure::Other(message.to_string()),
+                RefusalReason::AccessLog => return Vec::new(), // it serves
             };
             let address = address_of(&resource.name);
             address.map(|address| Report { address, result: Err(failure) }).into_iter().collect()
@@ -155,7 +178,7 @@ fn refused(kind: ResourceType, resource: &Resource, message: &str) {
         resource = %resource.name,
         ?kind,
         objects = origins.join(", "),
-        "a proxy refuses what these objects come to, and keeps what it had: {message}"
+        "a proxy refuses what these objects come to, and keeps what it had unless that protects less: {message}"
     );
 }
 

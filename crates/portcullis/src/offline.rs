@@ -19,7 +19,7 @@ use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
 use portcullis_store::Store;
 
 use crate::controller::AccessOptions;
-use crate::envoy::bootstrap;
+use crate::envoy::{bootstrap, over_limit};
 use crate::exit::Failure;
 use consequences::without_consequences;
 pub(crate) use for_cluster::ForCluster;
@@ -83,7 +83,10 @@ impl Offline {
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let references = References::new(&self.store, &self.refusals);
         let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
-        let resolved = without_consequences(resolved.collect(), &self.store);
+        let mut resolved = without_consequences(resolved.collect(), &self.store);
+        if self.resolver.engine().is_envoy() {
+            resolved.extend(over_limit::diagnostics(&self.resolver.resolved().model));
+        }
         // Looking for a near name reads every object of a kind: it is done only for as many findings as are shown.
         let mut explained: HashMap<_, usize> = HashMap::new();
         let resolved = resolved.into_iter().map(|found| self.sources.place(found)).map(|found| {

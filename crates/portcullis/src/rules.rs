@@ -2,6 +2,7 @@
 
 use portcullis_api::Rule;
 
+use crate::envoy::over_limit::OVER_LIMIT;
 use crate::lint;
 
 /// All of them, by code.
@@ -11,6 +12,7 @@ pub(crate) fn all() -> Vec<&'static Rule> {
     let resolution = portcullis_resolve::CAUSES.iter().map(|cause| &cause.rule);
     let mut all: Vec<&Rule> =
         files.chain(admission).chain(resolution).chain(lint::RULES.iter().copied()).collect();
+    all.push(&OVER_LIMIT);
     all.sort_by_key(|rule| rule.code);
     all
 }

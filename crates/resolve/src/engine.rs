@@ -261,6 +261,12 @@ impl Engine {
         }
     }
 
+    /// Whether it is Envoy.
+    #[must_use]
+    pub fn is_envoy(&self) -> bool {
+        self.capabilities.envoy_log_operators
+    }
+
     /// The same engine where nothing is served: ports count as bound unless somebody says otherwise.
     #[must_use]
     pub fn assuming_bound(mut self) -> Engine {

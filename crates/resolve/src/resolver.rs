@@ -92,6 +92,12 @@ impl Resolver {
         resolver
     }
 
+    /// The engine that objects are resolved for.
+    #[must_use]
+    pub fn engine(&self) -> &Engine {
+        &self.engine
+    }
+
     /// What the store's objects come to.
     #[must_use]
     pub fn resolved(&self) -> &Resolved {

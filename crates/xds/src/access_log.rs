@@ -136,7 +136,8 @@ fn filters(specifiers: Vec<FilterSpecifier>) -> Vec<AccessLogFilter> {
     specifiers.into_iter().map(filter).collect()
 }
 
-fn expression(expression: &str) -> FilterSpecifier {
+/// What holds where a CEL expression does.
+pub(crate) fn expression(expression: &str) -> FilterSpecifier {
     let config = ExpressionFilter { expression: expression.to_owned(), ..ExpressionFilter::default() };
     FilterSpecifier::ExtensionFilter(ExtensionFilter {
         name: "envoy.access_loggers.extension_filters.cel".to_owned(),

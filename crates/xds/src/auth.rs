@@ -14,6 +14,7 @@ pub(crate) mod refusals;
 use std::collections::BTreeMap;
 
 use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
+use envoy_types::pb::envoy::config::route::v3::FilterConfig;
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthzPerRoute;
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_per_route::Override;
 use envoy_types::pb::envoy::extensions::filters::http::filter_chain::v3::{
@@ -94,6 +95,11 @@ pub(crate) fn of_host<'r>(rules: impl Iterator<Item = &'r Rule> + Clone, site: &
         switches.insert(PLACE.to_owned(), any(&chain));
     }
     switches
+}
+
+/// What keeps all filters of its virtual host from the requests of a route.
+pub(crate) fn skipped() -> Switches {
+    [(PLACE.to_owned(), any(&FilterConfig { disabled: true, ..FilterConfig::default() }))].into()
 }
 
 /// What turns the filters of a rule on.

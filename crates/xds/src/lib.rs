@@ -18,6 +18,7 @@ mod limits;
 mod listeners;
 mod names;
 pub mod native;
+mod over_limit;
 mod resource;
 mod routes;
 mod secrets;
@@ -32,7 +33,9 @@ pub use bootstrap::{BootstrapChange, BootstrapError, PatchOperation, changed as 
 pub use client::{Client, Held, Taker, Unreadable, Update, Versions};
 pub use clusters::static_cluster;
 pub use json::{JsonError, REDACTED, check_json};
+pub use limits::LIST_COPIES;
 pub use names::{address_of, listener as name_of};
+pub use over_limit::{RuleOverLimit, rules_over_limit};
 pub use resource::{Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
     Audience, Authoriser, DroppedRule, Event, Generation, Node, Peer, RefusalReason, ServeError, Server,

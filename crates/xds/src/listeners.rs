@@ -1,11 +1,13 @@
 //! What is bound and what is spoken there: Listeners with a filter chain for each server name.
 
+mod authority;
 mod chains;
 mod connection_auth;
 mod filters;
 mod http;
 mod l4;
 mod quic;
+mod source;
 mod tracing;
 mod udp;
 
@@ -26,6 +28,8 @@ use crate::resource::Resource;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
 use crate::values::{any, boolean, tcp};
+
+pub(crate) use source::ListenerSource;
 
 /// The resource of an address. None where the offset leads beyond the last port.
 pub(crate) fn resource(
@@ -51,7 +55,9 @@ pub(crate) fn resource(
     let mut origins: Vec<Origin> = origins.collect();
     origins.sort();
     origins.dedup();
-    Some(Arc::new(Resource::new(name, &listener, origins)))
+    let (port, settings, clusters) = (port.clone(), settings.clone(), upstreams.clusters());
+    let source = ListenerSource { address: *address, port, settings, clusters };
+    Some(Arc::new(Resource { listener: Some(Arc::new(source)), ..Resource::new(name, &listener, origins) }))
 }
 
 fn stream(

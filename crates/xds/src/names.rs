@@ -11,6 +11,8 @@ use portcullis_model::{
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::limits::TLS_TABLES;
+
 /// A cluster without endpoints: what is sent there is answered with 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
 
@@ -37,13 +39,24 @@ pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
     format!("{}/http", listener(address)).into()
 }
 
-/// The table of a listener over TLS. A connection stays with the table that it began with, so the name says for which hosts and
-/// clients that is: one that was made for another hostname, or before certificates were demanded, is served no more.
+/// The table of a listener over TLS. A table names the hostnames of the whole port, for 421, so listeners share [`TLS_TABLES`] of
+/// them, by a hash of their hostnames. Those that demand client certificates share none with those that do not.
 pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
+    let digest = Sha256::digest(of.hostname.to_string());
+    let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
+    format!("{}/https/{number}{}", listener(address), guard(of)).into()
+}
+
+/// What tells the connections of a listener over TLS from all others. A connection keeps the name that it began with, so the
+/// name says for which hosts and clients it is: one that was made for another hostname, or before certificates were demanded, is
+/// served no more.
+pub(crate) fn tls_listener(of: &Listener) -> String {
+    format!("{}/{}{}", full(&of.id), of.hostname, guard(of))
+}
+
+fn guard(of: &Listener) -> &'static str {
     let clients = of.protocol.tls().and_then(|server| server.clients.as_ref());
-    let is_guarded = clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
-    let guard = if is_guarded { "?guarded" } else { "" };
-    format!("{}/{}/{}{guard}", listener(address), full(&of.id), of.hostname).into()
+    if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
 }
 
 /// A listener, whoever owns it.
@@ -97,6 +110,11 @@ pub(crate) fn shared(route: &Origin) -> Arc<str> {
 /// A certificate.
 pub(crate) fn certificate(origin: &Origin) -> Arc<str> {
     format!("certificate:{origin}").into()
+}
+
+/// How clients are validated, by a digest of that.
+pub(crate) fn client_validation(digest: &str) -> Arc<str> {
+    format!("clients:{digest}").into()
 }
 
 /// The authorities of an object.

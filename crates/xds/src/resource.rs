@@ -9,6 +9,7 @@ use portcullis_model::Origin;
 use prost::{Message, Name};
 use sha2::{Digest, Sha256};
 
+use crate::listeners::ListenerSource;
 use crate::routes::Source;
 use crate::values::any;
 
@@ -131,6 +132,8 @@ pub struct Resource {
     pub origins: Vec<Origin>,
     /// What a route table was made from.
     pub(crate) source: Option<Arc<Source>>,
+    /// What a listener was made from.
+    pub(crate) listener: Option<Arc<ListenerSource>>,
 }
 
 impl PartialEq for Resource {
@@ -153,7 +156,7 @@ impl Resource {
         ENCODED.with(|count| count.set(count.get() + 1));
         let digest = Sha256::digest(&body.value);
         let version: String = digest.iter().take(VERSION_BYTES).map(|byte| format!("{byte:02x}")).collect();
-        Resource { name, version: version.into(), body, origins, source: None }
+        Resource { name, version: version.into(), body, origins, source: None, listener: None }
     }
 }
 

@@ -7,6 +7,7 @@ mod headers;
 mod hosts;
 mod index;
 mod known;
+mod layout;
 mod matching;
 mod mirror;
 mod misdirected;
@@ -20,32 +21,32 @@ mod source;
 mod split;
 mod table;
 mod tree;
+mod virtual_host;
+mod widened;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use portcullis_model::{
-    BackendTlsDefaults, Certificate, Cluster, ClusterKey, HostPattern, Listener, Locality, Origin, Rule,
-    Statistics, WeightedBackend,
+    BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, HostPattern, Listener, Locality,
+    Origin, Rule, Statistics, WeightedBackend,
 };
 
 use crate::backends::Backends;
 use crate::resource::Resource;
 use crate::{clusters, names};
 
-use shape::RouteTable;
-use table::{clear, over_tls};
-
-pub(crate) use hosts::{domain, patterns};
+pub(crate) use hosts::{Hostnames, domain, patterns};
 #[cfg(test)]
 pub(crate) use known::HOSTS;
 pub(crate) use known::KnownHosts;
 pub(crate) use matching::{is_call, pattern_expression as path_pattern};
-pub(crate) use misdirected::misdirected;
+pub(crate) use misdirected::{LISTENER_HEADER, misdirected};
 pub(crate) use retry::usual as usual_retries;
 pub(crate) use rule::formatted;
-pub(crate) use source::{Instead, Source};
-pub(crate) use table::Scheme;
+pub(crate) use source::{Instead, Source, WidenedRules};
+pub(crate) use table::{Scheme, rules_over_limit};
+pub(crate) use widened::{failing, widened};
 
 /// A cluster as listeners of one Gateway speak to it.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,6 +105,8 @@ pub(crate) struct Upstreams<'m> {
     statistics: Statistics,
     used: RefCell<UsedClusters>,
     shared: RefCell<Vec<Arc<Resource>>>,
+    /// The Secrets by which clients are validated, each with what it was made from.
+    validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked for that is not there.
     lacks: Cell<bool>,
 }
@@ -117,6 +120,7 @@ impl<'m> Upstreams<'m> {
             statistics,
             used: RefCell::default(),
             shared: RefCell::default(),
+            validations: RefCell::default(),
             lacks: Cell::default(),
         }
     }
@@ -166,6 +170,28 @@ impl<'m> Upstreams<'m> {
             UsedCluster { cluster: Arc::clone(cluster), client: shown, tls_defaults, statistics, retries };
         self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
+    }
+
+    /// The name of the Secret by which clients are validated so. `make` is called once for all listeners.
+    pub(crate) fn validation(
+        &self,
+        clients: &Arc<ClientValidation>,
+        make: impl FnOnce() -> Arc<Resource>,
+    ) -> String {
+        let mut known = self.validations.borrow_mut();
+        if let Some((_, secret)) =
+            known.iter().rfind(|(other, _)| Arc::ptr_eq(other, clients) || other == clients)
+        {
+            return secret.name.to_string();
+        }
+        let secret = make();
+        known.push((Arc::clone(clients), Arc::clone(&secret)));
+        secret.name.to_string()
+    }
+
+    /// The Secrets that were asked for by [`Upstreams::validation`].
+    pub(crate) fn validations(&self) -> Vec<Arc<Resource>> {
+        self.validations.borrow().iter().map(|(_, secret)| Arc::clone(secret)).collect()
     }
 
     /// The clusters that were led to so far.

@@ -1,11 +1,11 @@
-//! Certificates with their keys: Secrets. Authorities are no secret and stand where they are used.
+//! Secrets: certificates with their keys, and the CAs of clients, which all listeners of a port refer to.
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
-    SdsSecretConfig, Secret, TlsCertificate, secret,
+    CertificateValidationContext, SdsSecretConfig, Secret, TlsCertificate, secret,
 };
 use portcullis_model::Certificate;
 use rustls::pki_types::PrivateKeyDer;
@@ -45,6 +45,14 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     let secret =
         Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(certificate_of)) };
     Arc::new(Resource::new(name, &secret, vec![certificate.origin().clone()]))
+}
+
+/// The resource that says how clients are validated. It is named after its content, so that a change of CAs changes the filter
+/// chains and drains their connections.
+pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource> {
+    let name = names::client_validation(&Resource::new("".into(), &context, Vec::new()).version);
+    let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::ValidationContext(context)) };
+    Arc::new(Resource::new(name, &secret, Vec::new()))
 }
 
 /// A block of PEM (RFC 7468).

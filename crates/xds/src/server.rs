@@ -8,6 +8,7 @@ mod bisection;
 mod dropped;
 mod edition;
 mod event;
+mod fallback;
 mod memory;
 mod peer;
 mod published;

@@ -7,8 +7,8 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::common_tls_c
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::subject_alt_name_matcher::SanType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::tls_parameters::TlsProtocol;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
-    CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SubjectAltNameMatcher,
-    TlsParameters, UpstreamTlsContext,
+    CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SdsSecretConfig,
+    SubjectAltNameMatcher, TlsParameters, UpstreamTlsContext,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{
@@ -16,12 +16,17 @@ use portcullis_model::{
     TlsVersion, Trust, UpstreamName, UpstreamTls,
 };
 
+use crate::routes::Upstreams;
 use crate::secrets;
-use crate::values::{boolean, exact, file, matcher, text};
+use crate::values::{boolean, exact, file, matcher, same_stream, text};
 
 /// How a listener ends TLS. `alpn` is what is agreed upon inside.
-pub(crate) fn downstream(server: &TlsServer, alpn: Vec<String>) -> DownstreamTlsContext {
-    let guarded = server.clients.as_deref();
+pub(crate) fn downstream(
+    server: &TlsServer,
+    alpn: Vec<String>,
+    upstreams: &Upstreams<'_>,
+) -> DownstreamTlsContext {
+    let guarded = server.clients.as_ref();
     let common = CommonTlsContext {
         tls_params: Some(parameters(&server.options)),
         tls_certificate_sds_secret_configs: server
@@ -30,8 +35,13 @@ pub(crate) fn downstream(server: &TlsServer, alpn: Vec<String>) -> DownstreamTls
             .map(|one| secrets::reference(one))
             .collect(),
         alpn_protocols: alpn,
-        validation_context_type: guarded
-            .map(|clients| ValidationContextType::ValidationContext(client_validation(clients))),
+        validation_context_type: guarded.map(|clients| {
+            let name = upstreams.validation(clients, || secrets::validation(client_validation(clients)));
+            ValidationContextType::ValidationContextSdsSecretConfig(SdsSecretConfig {
+                name,
+                sds_config: Some(same_stream()),
+            })
+        }),
         ..CommonTlsContext::default()
     };
     DownstreamTlsContext {

@@ -61,8 +61,12 @@ impl Translator {
         let secrets = certificates(model, &used, before.secrets);
         let clusters = self.clusters(&backends, used, before.clusters);
         let assigned: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
+        let validations = listeners.values().flat_map(|made| &made.validations);
         let resources = [
-            (ResourceType::Secret, secrets.values().map(|(_, secret)| Arc::clone(secret)).collect()),
+            (
+                ResourceType::Secret,
+                secrets.values().map(|(_, secret)| secret).chain(validations).cloned().collect(),
+            ),
             (
                 ResourceType::Cluster,
                 self.no_endpoints()
@@ -92,7 +96,8 @@ impl Translator {
         let (settings, at) = (&self.settings, &self.settings.locality);
         let (mut bound, mut routed) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
-            let from = MadeFrom { listeners: port.listeners.iter().cloned().collect(), others: Vec::new() };
+            let from =
+                MadeFrom { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
             let make = |_: &MadeFrom, upstreams: &Upstreams<'_>, _: &mut KnownHosts| {
                 listeners::resource(address, port, settings, upstreams)
             };
@@ -168,7 +173,7 @@ fn table(
     upstreams: &Upstreams<'_>,
     hosts: &mut KnownHosts,
 ) -> Arc<Resource> {
-    let (listeners, others) = (from.listeners.clone(), from.others.clone());
+    let (listeners, others) = (from.listeners.clone(), Arc::clone(&from.others));
     let mut source = Source { listeners, others, scheme, clusters: Vec::new() };
     let table = source.table(name, upstreams, hosts);
     source.clusters = upstreams.clusters();
@@ -201,13 +206,15 @@ fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, MadeFrom, boo
     let clear = listeners::in_clear(port);
     if !clear.is_empty() {
         let listeners = clear.into_iter().map(Arc::clone).collect();
-        tables.push((names::clear_routes(address), MadeFrom { listeners, others: Vec::new() }, false));
+        tables.push((names::clear_routes(address), MadeFrom { listeners, others: Arc::default() }, false));
     }
     let over_tls = listeners::over_tls(port);
-    let hostnames: Vec<HostPattern> = over_tls.iter().map(|listener| listener.hostname.clone()).collect();
+    let hostnames: Arc<[HostPattern]> = over_tls.iter().map(|listener| listener.hostname.clone()).collect();
+    let mut shared: BTreeMap<Arc<str>, Vec<_>> = BTreeMap::new();
     for listener in over_tls {
-        let made_from = MadeFrom { listeners: vec![Arc::clone(listener)], others: hostnames.clone() };
-        tables.push((names::tls_routes(address, listener), made_from, true));
+        shared.entry(names::tls_routes(address, listener)).or_default().push(Arc::clone(listener));
     }
+    let table = |(name, listeners)| (name, MadeFrom { listeners, others: Arc::clone(&hostnames) }, true);
+    tables.extend(shared.into_iter().map(table));
     tables
 }

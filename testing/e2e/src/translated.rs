@@ -25,6 +25,9 @@ pub fn snapshot(what: &str, paths: &[&Path]) -> Snapshot {
     let mut keys = BTreeMap::new();
     paths.iter().for_each(|path| gather_keys(path, &mut keys));
     for secret in resources["secrets"].as_array_mut().into_iter().flatten() {
+        if secret.get("tls_certificate").is_none() {
+            continue;
+        }
         let key = keys.get(secret["name"].as_str().unwrap_or_default());
         secret["tls_certificate"]["private_key"] = json!({ "inline_string": key });
     }

@@ -2,7 +2,8 @@
 //! that takes a request is the one that the oracle of routing names.
 //!
 //! Resources and requests are drawn from a seed (`PORTCULLIS_SEED`, else a fixed one), so that rules collide in every way
-//! that precedence, hostnames, paths and filters know. `PORTCULLIS_SECONDS` goes on for as long.
+//! that precedence, hostnames, paths and filters know. `PORTCULLIS_SECONDS` goes on for as long;
+//! `PORTCULLIS_ROUNDS` sets the least number of rounds.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -50,7 +51,7 @@ use expected::Meaning;
 use resources::Site;
 
 /// Sets of resources, and requests of each: 30,000 cases, of which the oracle judges above 20,000.
-const ROUNDS: usize = 150;
+const ROUNDS: u64 = 150;
 const REQUESTS: usize = 200;
 
 /// Where each engine serves. Ports are the same, since redirects name them.
@@ -79,7 +80,8 @@ fn both_engines_mean_the_same() {
     fs::write(&file, site.draw(&mut random, 0)).unwrap();
     let _engines = engines(folder.path(), &envoy, &["--log", "error"]);
     let (mut statuses, mut judged) = (BTreeMap::<u16, usize>::new(), 0);
-    for round in (1..).take_while(|round| *round <= ROUNDS || Instant::now() < end) {
+    let rounds = usize::try_from(setting("PORTCULLIS_ROUNDS", ROUNDS)).unwrap();
+    for round in (1..).take_while(|round| *round <= rounds || Instant::now() < end) {
         let resources = site.draw(&mut random, round);
         files::replace(&file, &resources);
         let meaning = Meaning::of(&resources);

@@ -10,12 +10,13 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::program::output;
-use portcullis_e2e::{Portcullis, http, manifests, ports};
+use portcullis_e2e::program::{binary, output};
+use portcullis_e2e::{Portcullis, files, http, manifests, ports};
 
 fn resources(port: u16, settings: &str) -> String {
     format!(
@@ -174,4 +175,88 @@ fn serve(mut stream: TcpStream, slow: &Sender<TcpStream>) {
             return;
         }
     }
+}
+
+/// `run --envoy` whose standard output is a pipe that the test may read.
+struct Piped(Child);
+
+impl Piped {
+    fn start(file: &std::path::Path, envoy: &std::path::Path) -> Piped {
+        let mut command = Command::new(binary());
+        command.arg("run").arg(file).arg("--envoy").arg(envoy);
+        command.args(["--echo", "--workers", "1", "--bind", "127.0.0.1", "--admin", "off"]);
+        Piped(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap())
+    }
+
+    fn terminate(&self) {
+        assert!(Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status().unwrap().success());
+    }
+}
+
+impl Drop for Piped {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Settings that log in a format to some files, with more arguments, and end without delay.
+fn logging(format: &str, paths: &[&str], arguments: &str) -> String {
+    let sinks: Vec<_> = paths.iter().map(|path| format!("{{type: File, file: {{path: {path}}}}}")).collect();
+    format!(
+        "{{extraArgs: [--file-flush-interval-msec, '10'{arguments}], shutdown: {{minDrainDuration: 0s}}, \
+         telemetry: {{accessLog: {{settings: [{{format: {format}, sinks: [{}]}}]}}}}}}",
+        sinks.join(", ")
+    )
+}
+
+fn await_status(port: u16, path: &str, status: u16) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !http::get((Ipv4Addr::LOCALHOST, port).into(), "a.test", path).is_ok_and(|got| got.status == status)
+    {
+        assert!(Instant::now() < end, "no {status}");
+        thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
+    }
+}
+
+/// Nobody reads the FIFOs of Envoy's log and access log, nor standard output, which gets ten times what a pipe holds.
+#[test]
+fn logs_that_nobody_reads_stop_no_reload_and_no_shutdown() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let [file, own, access] = ["all.yaml", "own.fifo", "access.fifo"].map(|name| folder.path().join(name));
+    assert!(Command::new("mkfifo").args([&own, &access]).status().unwrap().success());
+    let paths = [access.to_str().unwrap(), "/dev/stdout"];
+    let settings =
+        logging("{type: Text, text: '%REQ(:PATH)%'}", &paths, &format!(", --log-path, {}", own.display()));
+    fs::write(&file, resources(port, &settings)).unwrap();
+    let mut running = Piped::start(&file, &envoy);
+    (0..20).for_each(|_| await_status(port, &"/a".repeat(16_384), 404));
+    files::replace(&file, &(resources(port, &settings) + manifests::ROUTE + manifests::SERVICE));
+    await_status(port, "/", 200);
+    running.terminate();
+    assert_eq!(running.0.wait().unwrap().code(), Some(0));
+}
+
+/// Standard output has nothing but the lines of the log, up to the last, and each value is escaped once.
+#[test]
+fn a_json_log_on_standard_output_is_only_json() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let file = folder.path().join("all.yaml");
+    let format = r#"{type: JSON, json: {alone: '%REQ(X-SAID)%', 'with"text': '"\ %REQ(X-SAID)%'}}"#;
+    let all = resources(port, &logging(format, &["/dev/stdout"], "")) + manifests::ROUTE + manifests::SERVICE;
+    fs::write(&file, all).unwrap();
+    let mut running = Piped::start(&file, &envoy);
+    await_status(port, "/", 200);
+    let said = "a\"b\\c\té";
+    let mut connection = http::Connection::open((Ipv4Addr::LOCALHOST, port).into()).unwrap();
+    connection.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {said}\r\n\r\n").as_bytes()).unwrap();
+    assert_eq!(connection.receive("GET").unwrap().status, 200);
+    drop(connection);
+    running.terminate();
+    let lines = BufReader::new(running.0.stdout.take().unwrap()).lines();
+    let lines: Vec<serde_json::Value> =
+        lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
+    assert_eq!(lines.last(), Some(&serde_json::json!({"alone": said, "with\"text": format!("\"\\ {said}")})));
 }

@@ -8,13 +8,14 @@
 )]
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use portcullis_e2e::files::replace;
-use portcullis_e2e::{Backend, Portcullis, http, manifests, ports};
+use portcullis_e2e::{Authority, Backend, Portcullis, http, manifests, ports};
+use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
 /// Longer than anything takes that works.
@@ -26,6 +27,7 @@ apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
 metadata: {name: strict}
 spec:
+  extraArgs: [--disable-extensions, envoy.filters.http/envoy.filters.http.grpc_stats]
   bootstrap:
     type: JSONPatch
     jsonPatches:
@@ -51,14 +53,20 @@ impl World {
         let log = folder.path().join("log");
         let world = World { backend: Backend::named("a"), port: ports::free(), folder, log, program: None };
         fs::create_dir(world.folder.path().join("served")).unwrap();
-        let listener = format!("{{name: http, protocol: HTTP, port: {}}}", world.port);
+        world.write_gateway("", "");
+        files.iter().for_each(|(name, text)| world.write(name, text));
+        world.run()
+    }
+
+    /// With more `settings` of the EnvoyProxy, and `more` in the list of listeners, directly after the fields of the first.
+    fn write_gateway(&self, settings: &str, more: &str) {
+        let listener = format!("{{name: http, protocol: HTTP, port: {}{more}}}", self.port);
         let class = "controllerName: portcullis.dev/gateway-controller";
         let named = ", parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: strict, namespace: default}";
         let gateway = manifests::gateway(&listener).replace(class, &format!("{class}{named}"));
-        let service = manifests::service("a", world.backend.address.port());
-        world.write("gateway.yaml", &format!("{STRICT}{gateway}{service}"));
-        files.iter().for_each(|(name, text)| world.write(name, text));
-        world.run()
+        let service = manifests::service("a", self.backend.address.port());
+        let strict = STRICT.replace("spec:\n", &format!("spec:\n  {settings}\n"));
+        self.write("gateway.yaml", &format!("{strict}{gateway}{service}"));
     }
 
     fn run(mut self) -> Option<World> {
@@ -77,9 +85,10 @@ impl World {
         replace(&self.folder.path().join("served").join(name), text);
     }
 
+    /// 0 without a response.
     fn status(&self, path: &str) -> u16 {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port));
-        http::get(address, "any.test", path).unwrap().status
+        http::get(address, "any.test", path).map_or(0, |response| response.status)
     }
 
     /// Waits until paths are answered with these statuses, all at once.
@@ -139,7 +148,7 @@ fn a_refused_rule_is_dropped_alone() {
     let Some(world) = World::start(&[("other.yaml", route("other", [&prefix("/one")]))]) else { return };
     world.eventually([("/one", 200), ("/beside", 404)]);
     world.write("poisoned.yaml", &poisoned());
-    let dropped = [("/beside", 200), ("/plain", 500), ("/large/abab", 404)];
+    let dropped = [("/beside", 200), ("/plain", 500), ("/large/abab", 500)];
     world.eventually(dropped);
     world.write("other.yaml", &route("other", [&prefix("/two"), &expression("/small/[0-9]")]));
     world.eventually([("/one", 404), ("/two", 200), ("/small/7", 200)]);
@@ -151,4 +160,91 @@ fn a_refused_rule_is_dropped_alone() {
     world.eventually([("/two", 200), ("/small/7", 200)]);
     world.write("poisoned.yaml", &mended());
     world.eventually([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
+}
+
+/// A filter that this Envoy rejects, for it has a large expression of our own.
+const AUTH: &str =
+    "{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: a, port: 80}, http: {}}}";
+
+/// The requests of a dropped rule reach no broader route. Only one that protects nothing may give up a match that would
+/// otherwise close the whole host.
+#[test]
+fn a_dropped_rule_does_not_fall_through() {
+    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
+    let anywhere = expression(".*(a|b){40}");
+    world.write("dropped.yaml", &route("dropped", [&format!("{}, {anywhere}", expression(LARGE))]));
+    world.eventually([("/large/ab", 500), ("/largest", 200), ("/", 200)]);
+    let protected =
+        route("dropped", [&anywhere]).replace("backendRefs", &format!("filters: [{AUTH}], backendRefs"));
+    world.write("dropped.yaml", &protected);
+    world.eventually([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
+}
+
+/// No rule is at fault, so Envoy would keep the table that it has, in which nobody is asked.
+#[test]
+fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
+    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
+    world.eventually([("/", 200)]);
+    world.write_gateway("", &format!(", filters: {{requests: [{AUTH}]}}"));
+    world.eventually([("/", 500)]);
+    world.logged(&["Gateway/default/web", "max program size"]);
+    world.write_gateway("", "");
+    world.eventually([("/", 200)]);
+}
+
+/// Envoy would keep the listener that it has, which speaks TLS 1.2. The other hostname of the port goes on.
+#[test]
+fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
+    let (authority, port) = (Authority::default(), ports::free());
+    let secret = authority.issue(&["a.test", "b.test"]).secret("c");
+    let files = [("open.yaml", route("open", [&prefix("/")])), ("secret.yaml", secret)];
+    let Some(world) = World::start(&files) else { return };
+    let listeners = |floor: &str| {
+        let https = format!("protocol: HTTPS, port: {port}, tls: {{certificateRefs: [{{name: c}}]");
+        let options = format!("options: {{portcullis.dev/minimumVersion: '{floor}'}}");
+        format!(
+            "}}, {{name: a, hostname: a.test, {https}, {options}}}}}, {{name: b, hostname: b.test, {https}}}"
+        )
+    };
+    let status = |name: &'static str| {
+        let tls = ClientConnection::new(authority.client(&[]), name.try_into().unwrap()).unwrap();
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
+        Some(http::Connection::over(StreamOwned::new(tls, stream)).get(name, "/").ok()?.status)
+    };
+    let eventually = |expected: [Option<u16>; 2]| {
+        let end = Instant::now() + PATIENCE;
+        while ["a.test", "b.test"].map(status) != expected {
+            assert!(Instant::now() < end, "not {expected:?}: {}", fs::read_to_string(&world.log).unwrap());
+            sleep(Duration::from_millis(5));
+        }
+    };
+    world.write_gateway("", &listeners("TLSv1_2"));
+    eventually([Some(200), Some(200)]);
+    world.write_gateway("telemetry: {metrics: {enableGRPCStats: true}}", &listeners("TLSv1_3"));
+    eventually([None, Some(200)]);
+    world.write_gateway("", &listeners("TLSv1_3"));
+    eventually([Some(200), Some(200)]);
+}
+
+/// Files that cannot be opened are left out one by one, from the start; a condition that does not parse costs all logs.
+#[test]
+fn an_access_log_that_envoy_rejects_closes_no_port() {
+    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
+    let good = world.folder.path().join("access.log");
+    let logging = |paths: &[&str], matches: &str| {
+        let sinks: Vec<_> =
+            paths.iter().map(|path| format!("{{type: File, file: {{path: {path}}}}}")).collect();
+        let setting =
+            format!("format: {{type: Text, text: 'T %REQ(:PATH)%'}}, sinks: [{}]", sinks.join(", "));
+        format!("telemetry: {{accessLog: {{settings: [{{{setting}, matches: [{matches}]}}]}}}}")
+    };
+    world.write_gateway(&logging(&["/nonexistent/one", good.to_str().unwrap(), "/nonexistent/two"], ""), "");
+    let world = world.run().unwrap();
+    world.eventually([("/", 200)]);
+    world.logged(&["Refused=True", "without an access log", "/nonexistent/one", "/nonexistent/two"]);
+    assert!(good.exists());
+    world.write_gateway(&logging(&[good.to_str().unwrap()], "'a ++ ('"), "");
+    let world = world.run().unwrap();
+    world.eventually([("/", 200)]);
+    world.logged(&["Refused=True", "without an access log", "a ++ ("]);
 }

@@ -20,7 +20,7 @@ const ROOTS: [&str; 7] = [
 ];
 
 /// The files with what we send, and with what users write in a bootstrap. What they import comes with them.
-const FILES: [&str; 43] = [
+const FILES: [&str; 44] = [
     "envoy/config/bootstrap/v3/bootstrap.proto",
     "envoy/config/cluster/v3/cluster.proto",
     "envoy/config/endpoint/v3/endpoint.proto",
@@ -43,6 +43,7 @@ const FILES: [&str; 43] = [
     "envoy/extensions/filters/http/grpc_stats/v3/config.proto",
     "envoy/extensions/filters/http/header_mutation/v3/header_mutation.proto",
     "envoy/extensions/filters/http/lua/v3/lua.proto",
+    "envoy/extensions/filters/http/rbac/v3/rbac.proto",
     "envoy/extensions/filters/http/router/v3/router.proto",
     "envoy/extensions/filters/http/set_filter_state/v3/set_filter_state.proto",
     "envoy/extensions/filters/listener/proxy_protocol/v3/proxy_protocol.proto",

@@ -183,6 +183,7 @@ impl DataPlane for Fleets {
             self.server.withdraw(&Audience::Cluster(Arc::clone(&served.name)));
             changes.extend(state.heard.withdraw(&served.name));
             changes.extend(state.refusals.publish(Some(&served.name), None));
+            changes.extend(state.refusals.limit(&served.name, Vec::new()));
         }
         for (fleet, ports) in model.fleets.iter() {
             changes.extend(self.publish(&mut state, fleet, ports, model, now));
@@ -221,11 +222,13 @@ impl Fleets {
             return Vec::new();
         }
         (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
+        let over_limit = served.translating.over_limit(&own);
         let snapshot = Arc::new(served.translating.update(&Arc::new(own)));
         let name = Arc::clone(&served.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation = self.server.publish(audience, Arc::clone(&snapshot));
         let mut changes = state.refusals.publish(Some(&name), Some(&snapshot));
+        changes.extend(state.refusals.limit(&name, over_limit));
         changes.extend(state.heard.publish((&name, &owner), (generation, &snapshot), now));
         changes
     }

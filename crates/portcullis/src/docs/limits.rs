@@ -23,6 +23,7 @@ pub(super) fn page() -> String {
     page.push_str(&input::section());
     page.push_str(&paths());
     page.push_str(&output());
+    page.push_str(&envoy());
     page
 }
 
@@ -47,6 +48,18 @@ fn output() -> String {
         value(LimitValue::Time(LogWriter::FLUSH_TIMEOUT)),
         bytes(MAX_MESSAGE_BYTES),
         bytes(MAX_STATUS_MESSAGE_BYTES),
+    )
+}
+
+/// The fixed limits that hold with Envoy alone.
+fn envoy() -> String {
+    format!(
+        "\n## With Envoy\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
+         | {} | Matches that one listener repeats for [regular expressions that need a list](envoy.md#size-of-the-configuration). \
+         Past it those are answered with 500 (PC0801). |\n\
+         | {} | Lines of a local Envoy that wait for one pipe, FIFO or device; more are lost, and that is logged. |\n",
+        portcullis_xds::LIST_COPIES,
+        value(LimitValue::Bytes(crate::envoy::log_relay::QUEUE_BYTES)),
     )
 }
 

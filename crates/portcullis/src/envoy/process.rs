@@ -12,11 +12,10 @@ use portcullis_api::envoy_proxy::logging::{LogLevel, Logging};
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
 use portcullis_fleet::cluster::{Ending, levels};
 use portcullis_fleet::host::{self, Envoy, Options, Patience};
-use portcullis_xds::Server;
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 
-use super::bootstrap;
+use super::{EnvoyPlane, bootstrap};
 use crate::exit::Failure;
 
 /// How Envoy is run, where the native data plane is not.
@@ -63,7 +62,7 @@ pub(crate) struct Start<'s> {
 }
 
 impl Start<'_> {
-    fn options(&self, socket: PathBuf) -> Result<Options, Failure> {
+    fn options(&self, socket: PathBuf, plane: &EnvoyPlane) -> Result<Options, Failure> {
         let mut options = Options::new("local", "local", socket);
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
@@ -71,7 +70,7 @@ impl Start<'_> {
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
         if let Some(settings) = self.settings {
-            options.extra_args = settings.extra_args.iter().map(ToString::to_string).collect();
+            options.extra_args = plane.relays().arguments(&settings.extra_args);
             // An API server fills the field in: its default says nothing.
             if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
                 (options.log_level, options.component_log_level) = levels(Some(settings));
@@ -101,20 +100,21 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Starts an Envoy that takes its resources from `server`.
-    pub(crate) async fn start(start: &Start<'_>, server: &Server) -> Result<Self, Failure> {
+    /// Starts an Envoy that takes its resources from `plane`.
+    pub(crate) async fn start(start: &Start<'_>, plane: &EnvoyPlane) -> Result<Self, Failure> {
         let unusable = |error: std::io::Error| Failure::new(format!("the socket for Envoy: {error}"));
         // Nobody else may open what is in it (it is made with mode 0700): the resources hold keys.
         let folder = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
         let socket = folder.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(unusable)?;
-        let server = server.clone();
+        let server = plane.server().clone();
         tokio::spawn(async move {
             if let Err(error) = server.serve_unix(listener).await {
                 tracing::error!("{error}");
             }
         });
-        let envoy = Envoy::start(start.program, start.options(socket)?).await.map_err(|error| {
+        let options = start.options(socket, plane)?;
+        let envoy = Envoy::start(start.program, options).await.map_err(|error| {
             Failure::new(error.to_string()).hint("--envoy takes the path of an Envoy program, 1.40 or later")
         })?;
         Ok(Self { envoy, folder })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
-use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, Snapshot};
+use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, RuleOverLimit, Snapshot};
 
 use crate::told::Told;
 
@@ -26,6 +26,8 @@ pub(crate) struct Refusals {
     refused: HashMap<Subject, Words>,
     /// Rules of route tables, which serve without them.
     dropped: HashMap<Subject, Words>,
+    /// Rules that Envoys are not given, by `node.cluster`.
+    over_limit: HashMap<Arc<str>, Words>,
     /// What proxies of other controllers refuse.
     elsewhere: Vec<Complaints>,
     told: Told,
@@ -35,13 +37,13 @@ impl Refusals {
     /// Takes what a server says; gives what is told otherwise than before.
     pub(crate) fn hear(&mut self, event: &Event) -> Vec<Change> {
         match event {
-            Event::Refused { node, kind, resource, reason: RefusalReason::Invalid, message } => {
+            Event::Refused { node, kind, resource, reason, message }
+                if *reason != RefusalReason::CannotBind =>
+            {
                 let subject =
                     (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
-                let who = if ResourceType::NATIVE.contains(kind) { "the proxy" } else { "Envoy" };
-                let what = format!("{kind:?}");
-                let what = what.trim_start_matches("Native");
-                let words: Arc<str> = format!("{who} refuses {what} {}: {message}", resource.name).into();
+                let words: Arc<str> =
+                    format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
                 let origins = resource.origins.iter();
                 self.refused.insert(subject, origins.map(|one| (one.clone(), Arc::clone(&words))).collect());
             }
@@ -91,10 +93,25 @@ impl Refusals {
         self.tell()
     }
 
+    /// Takes the rules that the Envoys of a `node.cluster` are not given; gives what is told otherwise than before.
+    pub(crate) fn limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
+        let words: Words =
+            rules.into_iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
+        if words.is_empty() && self.over_limit.remove(cluster).is_none() {
+            return Vec::new();
+        }
+        if !words.is_empty() {
+            self.over_limit.insert(cluster.into(), words);
+        }
+        self.tell()
+    }
+
     /// What the proxies of this process refuse.
     pub(crate) fn here(&self) -> Complaints {
         let mut said = Complaints::new();
-        for (origin, words) in self.refused.values().chain(self.dropped.values()).flatten() {
+        for (origin, words) in
+            self.refused.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
+        {
             said.entry(origin.clone()).or_default().insert(Arc::clone(words));
         }
         said
@@ -116,6 +133,15 @@ impl Refusals {
         };
         self.told.renew(said.into_iter().filter_map(report))
     }
+}
+
+/// What is said of a resource, before the proxy's own words.
+fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
+    if reason == RefusalReason::AccessLog {
+        return format!("Envoy serves {name} without an access log that it rejects");
+    }
+    let who = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
+    format!("{who} refuses {} {name}", format!("{kind:?}").trim_start_matches("Native"))
 }
 
 /// What is said of a rule that is dropped, and on which object.

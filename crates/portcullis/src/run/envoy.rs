@@ -37,7 +37,7 @@ impl Run {
         let workers = self.data_plane.workers(settings.as_deref());
         let start =
             Start { program, workers, observed_at: admin, settings: settings.as_deref(), metric_sinks };
-        let running = Running::start(&start, plane.server()).await?;
+        let running = Running::start(&start, &plane).await?;
         tokio::select! {
             settled = self.settle(&mut control, &mut said.reports, self.port_offset, admin) => settled?,
             ended = running.failed() => return Err(ended),
@@ -50,7 +50,7 @@ impl Run {
         let delay = settings.map_or(Duration::ZERO, |settings| Ending::of(Some(&settings)).delay);
         let at_least = drain.delay.saturating_sub(delay);
         let patience = Patience { at_least, at_most: at_least.saturating_add(drain.timeout) };
-        end(running, delay, patience, &mut signals).await;
+        end(running, &plane, delay, patience, &mut signals).await;
         Ok(Outcome::Clean)
     }
 
@@ -78,10 +78,17 @@ impl Run {
 }
 
 /// Lets Envoy finish, which says after a delay that it ends; a second signal cuts it short.
-async fn end(running: Running, delay: Duration, patience: Patience, signals: &mut Signals) {
+async fn end(
+    running: Running,
+    plane: &EnvoyPlane,
+    delay: Duration,
+    patience: Patience,
+    signals: &mut Signals,
+) {
     let ended = async {
         tokio::time::sleep(delay).await;
         running.end(patience).await;
+        plane.flush_logs().await;
     };
     tokio::select! {
         () = ended => tracing::info!("Envoy has ended"),

@@ -63,12 +63,11 @@ impl LogWriter {
     }
 
     /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is opened by
-    /// [`reopen`](LogWriter::reopen), or else for the first line.
-    pub(crate) fn access_log(
-        path: Option<&Path>,
-        capacity: usize,
-        lost: &Arc<AtomicU64>,
-    ) -> io::Result<LogWriter> {
+    /// `reopen`, or else for the first line.
+    ///
+    /// # Errors
+    /// When the system gives no thread.
+    pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
         let destination = Destination::of(path);
         let losses = Losses::of_access_log(&destination, lost);
         LogWriter::start(Output::new(destination), losses, capacity)

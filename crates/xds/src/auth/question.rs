@@ -16,6 +16,7 @@ use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::{Asker, claims};
+use crate::routes::LISTENER_HEADER;
 use crate::values::{boolean, duration, exact, matcher, regex};
 
 /// How long a service may take to answer.
@@ -63,6 +64,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, asker: Asker) -> ExtA
             pack_as_bytes: auth.protocol == AuthProtocol::Grpc,
         }),
         allowed_headers: (seen.len() > 0).then(|| ListStringMatcher { patterns: seen.collect() }),
+        disallowed_headers: Some(ListStringMatcher { patterns: vec![exact(LISTENER_HEADER)] }),
         // Else what a service repeats of a client may hold a line's end, and begin another header or request.
         validate_mutations: true,
         decoder_header_mutation_rules: Some(untouched(&auth.protocol)),

@@ -9,7 +9,7 @@ use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerPro
 use super::http::{self, Over};
 use super::{in_clear, l4};
 use crate::names;
-use crate::routes::{Upstreams, domain, patterns};
+use crate::routes::{Hostnames, Upstreams, domain, patterns};
 use crate::settings::Settings;
 use crate::tls;
 use crate::values::transport_socket;
@@ -34,7 +34,7 @@ pub(super) fn of_port(
 }
 
 /// The hostnames of all listeners that take TLS connections.
-fn server_names(port: &Port) -> Vec<&HostPattern> {
+fn server_names(port: &Port) -> Hostnames<'_> {
     let takes_tls = |listener: &&Arc<Listener>| {
         !matches!(
             listener.protocol,
@@ -48,7 +48,7 @@ struct Site<'m> {
     address: &'m BindAddress,
     settings: &'m Settings,
     upstreams: &'m Upstreams<'m>,
-    names: Vec<&'m HostPattern>,
+    names: Hostnames<'m>,
 }
 
 impl Site<'_> {
@@ -72,7 +72,7 @@ impl Site<'_> {
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.by_name(listener, routes, |chain| match server {
-                    Some(server) => ended(chain, server),
+                    Some(server) => ended(chain, server, self.upstreams),
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
@@ -104,6 +104,7 @@ impl Site<'_> {
                 ..chain
             },
             server,
+            self.upstreams,
         )
     }
 
@@ -144,7 +145,7 @@ fn named(name: String, pattern: &HostPattern) -> FilterChain {
 }
 
 /// The same chain after TLS has been ended.
-fn ended(chain: FilterChain, server: &TlsServer) -> FilterChain {
-    let context = tls::downstream(server, tls::alpn(&server.options));
+fn ended(chain: FilterChain, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
+    let context = tls::downstream(server, tls::alpn(&server.options), upstreams);
     FilterChain { transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)), ..chain }
 }

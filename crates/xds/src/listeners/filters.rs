@@ -10,6 +10,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 };
 use portcullis_model::{FilterMove, FilterPlace, Listener};
 
+use super::authority;
 use crate::access_log::{self, Site};
 use crate::routes::Upstreams;
 use crate::values::{any, boolean};
@@ -38,11 +39,9 @@ pub(super) fn of(
     for one in moves {
         filters = moved(filters, one);
     }
-    filters
-        .into_iter()
-        .map(|(_, filter)| filter)
-        .chain([super::connection_auth::filter(), router(listeners, upstreams)])
-        .collect()
+    let filters = filters.into_iter().map(|(_, filter)| filter);
+    let last = [super::connection_auth::filter(), router(listeners, upstreams)];
+    [authority::check()].into_iter().chain(filters).chain(last).collect()
 }
 
 /// Filters after a move, which has an effect if both kinds are there.

@@ -29,9 +29,10 @@ use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_muta
 use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfig;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
-use super::{filters, quic, tracing};
+use super::{authority, filters, quic, tracing};
 use crate::access_log::{self, Site};
-use crate::routes::{self, Upstreams, formatted, is_call};
+use crate::names;
+use crate::routes::{self, LISTENER_HEADER, Upstreams, formatted, is_call};
 use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream};
 
@@ -102,7 +103,8 @@ pub(super) fn manager(
         request_id_extension: request_id(listeners),
         ..read(settings)
     };
-    packed(&identify(manager, over.server()))
+    let connected = listeners.first().filter(|_| over.server().is_some()).map(|one| names::tls_listener(one));
+    packed(&identify(manager, over.server(), connected.as_deref()))
 }
 
 /// The filter that answers whatever comes over QUIC for a listener with 421.
@@ -190,7 +192,11 @@ fn http3(settings: &Settings) -> Http3ProtocolOptions {
 }
 
 /// Who asks: what clients say of themselves counts for nothing.
-fn identify(manager: HttpConnectionManager, server: Option<&TlsServer>) -> HttpConnectionManager {
+fn identify(
+    manager: HttpConnectionManager,
+    server: Option<&TlsServer>,
+    listener: Option<&str>,
+) -> HttpConnectionManager {
     // Only where every certificate is verified: backends are told of valid ones alone.
     let mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
     let guarded = mode == Some(ClientMode::AllowValidOnly);
@@ -206,7 +212,7 @@ fn identify(manager: HttpConnectionManager, server: Option<&TlsServer>) -> HttpC
             unix_sockets: false,
         }),
         generate_request_id: Some(boolean(true)),
-        early_header_mutation_extensions: vec![forwarded()],
+        early_header_mutation_extensions: vec![forwarded(listener)],
         forward_client_cert_details: details.into(),
         set_current_client_cert_details: guarded.then(|| SetCurrentClientCertDetails {
             subject: Some(boolean(true)),
@@ -223,15 +229,16 @@ fn nobody() -> CidrRange {
     CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) }
 }
 
-/// Who asks and for what, whatever the client says of it.
-fn forwarded() -> TypedExtensionConfig {
+/// Who asks, for what, and at which TLS listener, whatever the client says of it.
+fn forwarded(listener: Option<&str>) -> TypedExtensionConfig {
     let set = [
         ("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
         ("x-forwarded-host", "%REQ(:authority)%"),
     ];
+    let set = set.into_iter().chain(listener.map(|listener| (LISTENER_HEADER, listener)));
     let set = set.map(|(name, value)| Action::Append(formatted(name, value)));
     let removed = ["forwarded", "x-forwarded-port"].map(|name| Action::Remove(name.to_owned()));
-    let actions = set.into_iter().chain(removed);
+    let actions = set.chain(removed);
     let mutation =
         HeaderMutation { mutations: actions.map(|action| Mutation { action: Some(action) }).collect() };
     TypedExtensionConfig {
@@ -256,7 +263,10 @@ fn local_replies() -> LocalReplyConfig {
             ..ResponseMapper::default()
         }
     };
-    LocalReplyConfig { mappers: [421, 500].map(unavailable).into(), body_format: None }
+    LocalReplyConfig {
+        mappers: [421, 500].map(unavailable).into_iter().chain([authority::bad_request()]).collect(),
+        body_format: None,
+    }
 }
 
 /// What the identifier of a request has to do with traces, if not what it usually has.

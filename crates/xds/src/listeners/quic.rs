@@ -34,7 +34,7 @@ pub(super) fn listener(
     let any = served.iter().find_map(|(_, server)| *server)?;
     let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
         Some(server) => requests(address, listener, server, settings, upstreams),
-        None => ended(listener, http::misdirected(listener, settings, upstreams), any),
+        None => ended(listener, http::misdirected(listener, settings, upstreams), any, upstreams),
     };
     Some(EnvoyListener {
         name: name.to_owned(),
@@ -84,15 +84,15 @@ fn requests(
     let beside = BindAddress { transport: Transport::Tcp, ..*address };
     let table = names::tls_routes(&beside, listener);
     let manager = http::manager(&table, &Over::Quic(server), &[listener], upstreams, settings);
-    ended(listener, manager, server)
+    ended(listener, manager, server, upstreams)
 }
 
 /// A chain for a listener's server names. Where it has no certificate for HTTP/3 another one's is shown, which is not for
 /// these names, and nothing is served: a chain of QUIC cannot close connections, and without one a broader listener would
 /// take them.
-fn ended(listener: &Listener, manager: Filter, server: &TlsServer) -> FilterChain {
+fn ended(listener: &Listener, manager: Filter, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
     let transport = QuicDownstreamTransport {
-        downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()])),
+        downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()], upstreams)),
         // Whoever repeats a flight of packets repeats the request in it.
         enable_early_data: Some(boolean(false)),
         ..QuicDownstreamTransport::default()

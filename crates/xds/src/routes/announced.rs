@@ -47,7 +47,7 @@ fn decisive(ordered: &[Ordered<'_>]) -> Vec<usize> {
 }
 
 /// What a rule answers preflight requests by: it has the filter, and no fault for which it answers with an error.
-fn answering(rule: &Rule) -> Option<&Cors> {
+pub(super) fn answering(rule: &Rule) -> Option<&Cors> {
     rule.cors().filter(|_| !matches!(rule.action, Action::Fail(_)))
 }
 

@@ -7,6 +7,7 @@
 mod tests;
 
 use regex_syntax::ParserBuilder;
+use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, Repetition};
 
 /// What no text matches.
@@ -17,16 +18,36 @@ pub(super) fn of_path(pattern: &str) -> Option<String> {
     without(pattern, b"?")
 }
 
-/// The same for one element of a path.
+/// The same at the start of `:path`, where an end in the middle can be written too: it takes the query, after which only the
+/// empty text matches. Nothing where the ends of words are asked for as well, for the query would decide these.
+pub(super) fn of_whole_path(pattern: &str) -> Option<String> {
+    of_path(pattern).or_else(|| {
+        let hir = parsed(pattern).filter(|hir| !hir.properties().look_set().contains_word())?;
+        let mut out = String::new();
+        grouped(&hir, &|bytes| other_bytes(bytes, b"?"), Position::Whole, &mut out)?;
+        Some(out)
+    })
+}
+
+/// The ASCII text with which every match of a pattern begins.
+pub(super) fn literal_prefix(pattern: &str) -> String {
+    let prefixes = parsed(pattern).map(|hir| Extractor::new().extract(&hir));
+    let prefix = prefixes.as_ref().and_then(|prefixes| prefixes.longest_common_prefix()).unwrap_or_default();
+    prefix.iter().take_while(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
+}
+
+/// [`of_path`] for one element of a path.
 pub(super) fn of_element(pattern: &str) -> Option<String> {
     without(pattern, b"/?")
 }
 
 fn without(pattern: &str, excluded: &[u8]) -> Option<String> {
-    written(pattern, &|bytes| {
-        let raw = ranges(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte));
-        if raw.is_empty() { NEVER.to_owned() } else { raw }
-    })
+    written(pattern, &|bytes| other_bytes(bytes, excluded))
+}
+
+fn other_bytes(bytes: &ClassBytes, excluded: &[u8]) -> String {
+    let raw = ranges(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte));
+    if raw.is_empty() { NEVER.to_owned() } else { raw }
 }
 
 /// An expression for the value of a query parameter, whose bytes may be escaped; nothing as for paths, or where it asks for
@@ -65,12 +86,44 @@ fn parsed(pattern: &str) -> Option<Hir> {
 
 fn written(pattern: &str, set: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
-    grouped(&parsed(pattern)?, set, (true, true), &mut out)?;
+    grouped(&parsed(pattern)?, set, Position::Part { first: true, last: true }, &mut out)?;
     Some(out)
 }
 
-/// Writes an expression; `ends` are whether it stands at the beginning of the text and at its end.
-fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: (bool, bool), out: &mut String) -> Option<()> {
+/// Where an expression stands.
+#[derive(Clone, Copy)]
+enum Position {
+    /// In a part of the text, perhaps at the beginning of that or at its end.
+    Part { first: bool, last: bool },
+    /// Anywhere in a path that begins the text.
+    Whole,
+}
+
+impl Position {
+    /// That of one of its pieces.
+    fn piece(self, is_first: bool, is_last: bool) -> Position {
+        match self {
+            Position::Part { first, last } => {
+                Position::Part { first: first && is_first, last: last && is_last }
+            }
+            Position::Whole => Position::Whole,
+        }
+    }
+
+    /// How the beginning or the end is asked for here, if it can be.
+    fn anchor(self, look: Look) -> Option<&'static str> {
+        match (self, look) {
+            (Position::Part { first, .. }, Look::Start | Look::StartLF) => first.then_some(""),
+            (Position::Part { last, .. }, Look::End | Look::EndLF) => last.then_some(""),
+            (Position::Whole, Look::Start | Look::StartLF) => Some("^"),
+            (Position::Whole, Look::End | Look::EndLF) => Some(r"(?:\?.*)?$"),
+            _ => None,
+        }
+    }
+}
+
+/// Writes an expression.
+fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &mut String) -> Option<()> {
     match hir.kind() {
         HirKind::Empty => {}
         HirKind::Literal(literal) => {
@@ -79,20 +132,18 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: (bool, bool), out
         }
         HirKind::Class(Class::Bytes(class)) => out.push_str(&set(class)),
         HirKind::Class(Class::Unicode(class)) => out.push_str(&set(&class.to_byte_class()?)),
-        HirKind::Look(Look::Start | Look::StartLF) if ends.0 => {}
-        HirKind::Look(Look::End | Look::EndLF) if ends.1 => {}
         HirKind::Look(Look::WordAscii) => out.push_str(r"\b"),
         HirKind::Look(Look::WordAsciiNegate) => out.push_str(r"\B"),
-        HirKind::Look(_) => return None,
+        HirKind::Look(look) => out.push_str(ends.anchor(*look)?),
         HirKind::Capture(capture) => grouped(&capture.sub, set, ends, out)?,
         HirKind::Repetition(repetition) => {
-            grouped(&repetition.sub, set, (false, false), out)?;
+            grouped(&repetition.sub, set, ends.piece(false, false), out)?;
             out.push_str(&times(repetition));
         }
         HirKind::Concat(parts) => {
             let last = parts.len().saturating_sub(1);
             for (index, part) in parts.iter().enumerate() {
-                grouped(part, set, (ends.0 && index == 0, ends.1 && index == last), out)?;
+                grouped(part, set, ends.piece(index == 0, index == last), out)?;
             }
         }
         HirKind::Alternation(choices) => {
@@ -106,12 +157,7 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: (bool, bool), out
 }
 
 /// Writes an expression in one piece.
-fn grouped(
-    hir: &Hir,
-    set: &dyn Fn(&ClassBytes) -> String,
-    ends: (bool, bool),
-    out: &mut String,
-) -> Option<()> {
+fn grouped(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &mut String) -> Option<()> {
     out.push_str("(?:");
     write(hir, set, ends, out)?;
     out.push(')');

@@ -3,30 +3,63 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, Route, SharedList};
+use portcullis_model::{HostPattern, Listener, Route};
 
-/// Routes by each of their hostnames, as they stand in the listener.
-pub(super) struct Index<'r>(HashMap<&'r HostPattern, Vec<&'r Arc<Route>>>);
+use super::tree;
+
+/// The routes that name one hostname, as they stand in the listener.
+pub(super) struct HostRoutes<'r> {
+    pub(super) hostname: &'r HostPattern,
+    pub(super) grpc: Vec<&'r Arc<Route>>,
+    pub(super) http: Vec<&'r Arc<Route>>,
+    /// How many matches they have together.
+    pub(super) matches: usize,
+    /// Whether one of these matches cannot be part of a match tree.
+    pub(super) needs_list: bool,
+}
+
+impl<'r> HostRoutes<'r> {
+    fn empty(hostname: &'r HostPattern) -> HostRoutes<'r> {
+        HostRoutes { hostname, grpc: Vec::new(), http: Vec::new(), matches: 0, needs_list: false }
+    }
+
+    /// The GRPCRoutes, then the HTTPRoutes.
+    pub(super) fn routes(&self) -> impl Iterator<Item = &'r Arc<Route>> {
+        self.grpc.iter().chain(&self.http).copied()
+    }
+}
+
+/// Routes by each of their hostnames.
+pub(super) struct Index<'r>(HashMap<&'r HostPattern, HostRoutes<'r>>);
 
 impl<'r> Index<'r> {
-    pub(super) fn of(routes: &'r SharedList<Route>) -> Index<'r> {
-        let mut index: HashMap<&HostPattern, Vec<&Arc<Route>>> = HashMap::with_capacity(routes.len());
-        for route in routes {
+    pub(super) fn of(listener: &'r Listener) -> Index<'r> {
+        let mut index = HashMap::with_capacity(listener.routes.len());
+        let grpc = listener.grpc_routes.iter().map(|route| (route, true));
+        for (route, is_grpc) in grpc.chain(listener.routes.iter().map(|route| (route, false))) {
+            let matches = || route.rules.iter().flat_map(|rule| &rule.matches);
+            let (count, needs_list) = (matches().count(), !matches().all(tree::can_hold));
             for hostname in &route.hostnames {
-                let under = index.entry(hostname).or_default();
-                if !under.last().is_some_and(|last| Arc::ptr_eq(last, route)) {
-                    under.push(route); // a hostname may be named twice
+                let host = index.entry(hostname).or_insert_with(|| HostRoutes::empty(hostname));
+                let routes = if is_grpc { &mut host.grpc } else { &mut host.http };
+                // A hostname may be named twice.
+                if !routes.last().is_some_and(|last| Arc::ptr_eq(last, route)) {
+                    routes.push(route);
+                    host.matches += count;
+                    host.needs_list |= needs_list;
                 }
             }
         }
         Index(index)
     }
 
-    /// The routes for hostnames that take all hosts of a pattern, those of one hostname together, the most specific first.
-    pub(super) fn covering(&self, pattern: &HostPattern) -> Vec<&[&'r Arc<Route>]> {
-        if self.0.is_empty() {
-            return Vec::new();
-        }
-        pattern.covering().filter_map(|hostname| self.0.get(&hostname).map(Vec::as_slice)).collect()
+    /// The hostnames that routes name, in no order.
+    pub(super) fn hostnames(&self) -> impl Iterator<Item = &'r HostPattern> {
+        self.0.keys().copied()
+    }
+
+    /// The routes of the hostnames that take all hosts of a pattern, the most specific hostname first.
+    pub(super) fn covering(&self, pattern: &HostPattern) -> Vec<&HostRoutes<'r>> {
+        pattern.covering().filter_map(|hostname| self.0.get(&hostname)).collect()
     }
 }

@@ -1,11 +1,12 @@
 //! Virtual hosts as they were made last, so that a change of one is not the work of all.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Route};
 use prost::bytes::Bytes;
 
+use super::layout::HostGroup;
 use super::{Upstreams, UsedClusters, renew};
 
 #[cfg(test)]
@@ -14,7 +15,7 @@ thread_local! {
     pub(crate) static HOSTS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
-/// The virtual hosts of a table, by listener and hostname.
+/// The virtual hosts of a table, by listener and first hostname.
 #[derive(Debug, Default)]
 pub(crate) struct KnownHosts(HashMap<ListenerId, OfListener>);
 
@@ -26,9 +27,11 @@ struct OfListener {
     hosts: HashMap<HostPattern, KnownHost>,
 }
 
-/// A virtual host in its encoded form, and what it follows from beside its hostname and its listener.
+/// A virtual host in its encoded form, and what it follows from beside its listener.
 #[derive(Debug)]
 struct KnownHost {
+    hostnames: Vec<HostPattern>,
+    is_list: bool,
     /// The routes that it holds, in the order in which they are looked at.
     routes: Vec<Arc<Route>>,
     used: UsedClusters,
@@ -55,21 +58,22 @@ impl KnownHosts {
     }
 
     /// Forgets the virtual hosts of listeners that are none of these.
-    pub(super) fn keep(&mut self, listeners: &[&Arc<Listener>]) {
-        self.0.retain(|id, _| listeners.iter().any(|listener| listener.id == *id));
+    pub(super) fn keep(&mut self, listeners: &[Arc<Listener>]) {
+        let ids: HashSet<&ListenerId> = listeners.iter().map(|listener| &listener.id).collect();
+        self.0.retain(|id, _| ids.contains(id));
     }
 }
 
 impl Renewal<'_> {
-    /// The virtual host of a hostname that holds these routes: as it is known, or as `make` makes it.
+    /// The virtual host of a group that begins with `pattern`: as it is known, or as `make` makes it.
     pub(super) fn host(
         &mut self,
         pattern: &HostPattern,
-        routes: Vec<Arc<Route>>,
+        group: &HostGroup<'_>,
         upstreams: &Upstreams<'_>,
         make: impl FnOnce(&Upstreams<'_>) -> Bytes,
     ) -> Bytes {
-        let known = self.before.remove(pattern).filter(|known| known.holds(&routes));
+        let known = self.before.remove(pattern).filter(|known| known.is_of(group));
         if let Some(mut known) = known
             && renew(&mut known.used, upstreams.backends)
         {
@@ -86,7 +90,13 @@ impl Renewal<'_> {
         let (used, shared) = own.used();
         // What is not there now may be there later, and what was made for the host holds endpoints.
         if !lacks && shared.is_empty() {
-            let made = KnownHost { routes, used: used.clone(), encoded: encoded.clone() };
+            let made = KnownHost {
+                hostnames: group.hostnames.iter().copied().cloned().collect(),
+                is_list: group.is_list,
+                routes: routes(group).cloned().collect(),
+                used: used.clone(),
+                encoded: encoded.clone(),
+            };
             self.hosts.insert(pattern.clone(), made);
         }
         upstreams.note(&used, shared);
@@ -104,9 +114,14 @@ fn bare(listener: &Listener) -> Listener {
     }
 }
 
+fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> {
+    group.routes.iter().flat_map(|host| host.routes())
+}
+
 impl KnownHost {
-    fn holds(&self, routes: &[Arc<Route>]) -> bool {
-        let same = |(one, other): (&Arc<Route>, &Arc<Route>)| Arc::ptr_eq(one, other);
-        self.routes.len() == routes.len() && self.routes.iter().zip(routes).all(same)
+    fn is_of(&self, group: &HostGroup<'_>) -> bool {
+        self.is_list == group.is_list
+            && self.hostnames.iter().eq(group.hostnames.iter().copied())
+            && self.routes.iter().map(Arc::as_ptr).eq(routes(group).map(Arc::as_ptr))
     }
 }

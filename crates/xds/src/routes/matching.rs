@@ -107,7 +107,7 @@ fn path(wanted: &PathMatch) -> PathSpecifier {
 
 /// The paths of a pattern, each with its query, as an expression; none where no expression says so.
 pub(crate) fn pattern_expression(pattern: &str) -> Option<String> {
-    Some(with_query(&expression::of_path(pattern)?))
+    Some(with_query(&expression::of_whole_path(pattern)?))
 }
 
 fn with_query(path: &str) -> String {

@@ -1,10 +1,25 @@
-//! The table of connections on which nothing is served.
+//! Requests that come over the wrong connection, and are answered with 421.
 
 use envoy_types::pb::envoy::config::route::v3::{
-    DirectResponseAction, Route, RouteConfiguration, VirtualHost, route,
+    DirectResponseAction, HeaderMatcher, Route, RouteConfiguration, VirtualHost, route,
 };
+use portcullis_model::Listener;
 
-use super::matching::everything;
+use super::matching::{everything, header, narrowed};
+use super::{rule, shape};
+use crate::values::exact;
+use crate::{auth, names};
+
+/// The header that names the listener whose filter chain took the connection: TLS listeners share route tables. The chain sets it
+/// before anything else, whatever the client sends, and no backend sees it.
+pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
+
+/// The first route of each virtual host of a TLS listener: it takes the requests of other listeners' connections.
+pub(super) fn of_other_listeners(listener: &Listener) -> shape::Route {
+    let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
+    let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };
+    shape::Route { typed_per_filter_config: auth::skipped(), ..narrowed(rule::catching(421), &other) }
+}
 
 /// A table of this name that answers every request with 421: the client is to ask on another connection.
 pub(crate) fn misdirected(name: &str) -> RouteConfiguration {

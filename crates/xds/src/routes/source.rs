@@ -1,23 +1,27 @@
 //! What a route table is made from, so that it can be made again with other rules in the place of some.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
 
-use super::{KnownHosts, RouteTable, Scheme, Upstreams, clear, over_tls};
+use super::table::Table;
+use super::{KnownHosts, Scheme, Upstreams};
 use crate::backends::Backends;
 use crate::resource::Resource;
 
 /// What stands in the place of some rules: another one, or none.
 pub(crate) type Instead = BTreeMap<RuleId, Option<Arc<Rule>>>;
 
+/// Rules whose matches are [`super::widened()`] and answered with 500.
+pub(crate) type WidenedRules = BTreeSet<RuleId>;
+
 /// What one route table follows from.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) listeners: Vec<Arc<Listener>>,
     /// The hostnames of all listeners that share its port, where its own requests come over TLS.
-    pub(crate) others: Vec<HostPattern>,
+    pub(crate) others: Arc<[HostPattern]>,
     pub(crate) scheme: Scheme,
     /// The clusters that it leads to.
     pub(crate) clusters: Vec<Arc<Cluster>>,
@@ -37,7 +41,7 @@ impl Source {
         upstreams: &Upstreams<'_>,
         hosts: &mut KnownHosts,
     ) -> Resource {
-        self.table_of(name, &self.listeners, upstreams, hosts)
+        self.table_of(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
     /// The same with other rules in the place of some, which may be of an `earlier` table.
@@ -45,6 +49,7 @@ impl Source {
         &self,
         name: &Arc<str>,
         instead: &Instead,
+        widened: &WidenedRules,
         earlier: Option<&Source>,
         hosts: &mut KnownHosts,
     ) -> Resource {
@@ -56,20 +61,19 @@ impl Source {
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
         let backends = Backends::of(&model);
         let upstreams = Upstreams::of(&backends, &at, statistics.unwrap_or_default());
-        self.table_of(name, &listeners, &upstreams, hosts)
+        self.table_of(name, &listeners, widened, &upstreams, hosts)
     }
 
     fn table_of(
         &self,
         name: &Arc<str>,
         listeners: &[Arc<Listener>],
+        widened: &WidenedRules,
         upstreams: &Upstreams<'_>,
         hosts: &mut KnownHosts,
     ) -> Resource {
-        let table: RouteTable = match (listeners, self.scheme.tls) {
-            ([listener], true) => over_tls(name, listener, &self.others, self.scheme, upstreams, hosts),
-            _ => clear(name, &listeners.iter().collect::<Vec<_>>(), self.scheme, upstreams, hosts),
-        };
+        let table = Table { listeners, port: &self.others, scheme: self.scheme, widened };
+        let table = table.build(name, upstreams, hosts);
         let origins = listeners.iter().flat_map(|listener| origins(listener)).collect();
         Resource::new(Arc::clone(name), &table, origins)
     }

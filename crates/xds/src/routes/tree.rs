@@ -1,49 +1,119 @@
-//! Large hosts as trees, so that what a request costs does not grow with the routes of its host.
+//! Large virtual hosts as match trees, so that what a request costs does not grow with their routes or hostnames.
 //!
 //! Envoy tries routes one after the other. A tree finds those of a path by its beginning instead, and goes on to shorter
 //! beginnings, and then to what is tried later, where nothing that it has found takes the request. So it means what the list
 //! means, if routes of different paths keep their order where they could take the same request.
 
+mod hostnames;
 mod predicate;
+mod preflight;
+mod radix;
 mod run;
 
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
+use portcullis_model::{HostPattern, Match, PathMatch, ValueMatch};
+use portcullis_routing::Ordered;
 
-use super::matching;
-use super::shape::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, Route, RouteList};
+use super::shape::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, Route, RouteList, Then};
+use super::{Site, matching, rule};
 use crate::values::any;
-use predicate::Wanted;
+use predicate::{Predicate, Wanted};
 use run::Run;
 
-/// Routes up to which Envoy tries them one after the other as fast.
-const LINEAR: usize = 32;
-/// Messages within messages are read to a depth of 100, and each run is two.
-const MOST_RUNS: usize = 24;
+pub(super) use hostnames::{authorities, reversed};
 
-/// The tree of a host's routes; none where there are few, or where only a list says what is meant.
-pub(super) fn of(routes: &[Route]) -> Option<Matcher> {
-    (routes.len() > LINEAR).then(|| grown(routes)).flatten()
+/// The matches of the routes that name one hostname, in their order.
+pub(super) struct HostMatches<'r> {
+    pub(super) hostname: &'r HostPattern,
+    /// Whether the hostname takes every request of the virtual host.
+    pub(super) covers_all: bool,
+    pub(super) grpc: Vec<Ordered<'r>>,
+    pub(super) http: Vec<Ordered<'r>>,
 }
 
-fn grown(routes: &[Route]) -> Option<Matcher> {
+/// Whether a tree can ask what a match asks. It sees the path and the query as one header, within which some regular
+/// expressions with assertions cannot be rewritten.
+pub(super) fn can_hold(matched: &Match) -> bool {
+    let asserts = |value: &ValueMatch| match value {
+        ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
+        ValueMatch::Exact(_) => false,
+    };
+    let may_need_list = match &matched.path {
+        PathMatch::Regex(pattern) => [r"\b", r"\B"].iter().any(|word| pattern.as_str().contains(word)),
+        PathMatch::Call(call) => call.service.iter().chain(&call.method).any(asserts),
+        PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
+    };
+    !(may_need_list || matched.query.iter().any(|query| asserts(&query.value)))
+        || Wanted::of(&matching::route_match(matched)).is_some()
+}
+
+/// The tree of a virtual host, all of whose matches it [`can_hold`]: `first`, CORS preflight requests, GRPCRoutes, HTTPRoutes,
+/// and `last`. `hosts` are sorted, the most specific first; `is_shared` says that the virtual host has several hostnames.
+pub(super) fn of(
+    first: Option<Route>,
+    hosts: &[HostMatches<'_>],
+    last: Option<Route>,
+    is_shared: bool,
+    site: &Site<'_>,
+) -> Option<Matcher> {
+    let routes = |host: &HostMatches<'_>, matches: &[Ordered<'_>]| {
+        let site = Site { pattern: if is_shared { host.hostname } else { site.pattern }, ..*site };
+        by_path(&matches.iter().flat_map(|ordered| rule::routes(ordered, &site)).collect::<Vec<_>>())
+    };
+    let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
+    let grpc = first_of(grpc).map(|then| Step { when: predicate::of_header(&matching::is_call()), then });
+    let http = hostnames::steps(hosts, |host| routes(host, &host.http));
+    let alone = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
+    let steps = alone(first).into_iter().chain(preflight::step(hosts, site)).chain(grpc).chain(http);
+    Some(match first_of(steps.chain(alone(last)))?.on_match {
+        Some(Then::Matcher(matcher)) => *matcher,
+        action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
+    })
+}
+
+/// What is tried if a predicate holds, or always.
+struct Step {
+    when: Option<Predicate>,
+    then: OnMatch,
+}
+
+impl Step {
+    fn always(then: OnMatch) -> Step {
+        Step { when: None, then }
+    }
+}
+
+/// The first of these steps that finds a route. It is one list, not a chain: Envoy reads messages to a depth of 100.
+fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
+    let mut steps: Vec<Step> = steps.into_iter().collect();
+    let is_final = |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(Then::Action(_)));
+    if let Some(at) = steps.iter().position(is_final) {
+        steps.truncate(at + 1);
+    }
+    let rest = steps.pop_if(|last| last.when.is_none()).map(|last| last.then);
+    if steps.is_empty() {
+        return rest;
+    }
+    let field = |Step { when, then }| FieldMatcher {
+        predicate: Some(when.unwrap_or_else(predicate::always)),
+        on_match: Some(then),
+    };
+    let list = MatcherList { matchers: steps.into_iter().map(field).collect() };
+    Some(Matcher { on_no_match: rest.map(Box::new), matcher_type: Some(MatcherType::List(list)) }.into())
+}
+
+/// A list of routes as a matcher that finds them by path.
+fn by_path(routes: &[Route]) -> Option<OnMatch> {
     let mut runs: Vec<Run> = Vec::new();
     for entry in entries(routes) {
-        let entry = entry?;
         match runs.last_mut().filter(|run| run.takes(&entry)) {
             Some(run) => run.push(entry),
             None => runs.push(Run::of(entry)),
         }
     }
-    if runs.len() > MOST_RUNS {
-        return None;
-    }
-    let tree = runs.into_iter().rev().fold(None, |rest, run| Some(run.matcher(rest)))?;
-    Some(match tree.on_match {
-        Some(super::shape::Then::Matcher(matcher)) => *matcher,
-        action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
-    })
+    first_of(runs.into_iter().flat_map(Run::steps))
 }
 
 /// What is tried together: a route, or routes that share requests by lot.
@@ -52,13 +122,21 @@ struct Entry {
     action: TypedExtensionConfig,
 }
 
-/// The entries of a list, each nothing where a tree cannot ask what its routes ask.
-fn entries(routes: &[Route]) -> impl Iterator<Item = Option<Entry>> {
+impl Entry {
+    fn step(self) -> Step {
+        Step { when: self.wanted.all(), then: self.action.into() }
+    }
+}
+
+/// The entries of a list. Should a route ask what a tree cannot, its requests must not reach a later one: all get 500.
+fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     let shares =
         |route: &Route| route.r#match.as_ref().is_some_and(|wanted| wanted.runtime_fraction.is_some());
     routes.chunk_by(move |one, _| shares(one)).map(|group| {
-        let wanted = Wanted::of(group.first()?.r#match.as_ref()?)?;
-        Some(Entry { wanted, action: action(group) })
+        match group.first().and_then(|route| Wanted::of(route.r#match.as_ref()?)) {
+            Some(wanted) => Entry { wanted, action: action(group) },
+            None => Entry { wanted: Wanted::everything(), action: action(&[rule::catching(500)]) },
+        }
     })
 }
 
@@ -76,30 +154,6 @@ fn action(group: &[Route]) -> TypedExtensionConfig {
         several => any(&RouteList { routes: several.iter().map(bare).collect() }),
     };
     TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(typed_config) }
-}
-
-/// Entries one after the other, and then `rest`. What comes after one that takes everything is never asked.
-fn listed(entries: Vec<Entry>, mut rest: Option<OnMatch>) -> OnMatch {
-    let mut matchers = Vec::new();
-    for Entry { wanted, action } in entries {
-        match wanted.all() {
-            Some(predicate) => {
-                matchers.push(FieldMatcher { predicate: Some(predicate), on_match: Some(action.into()) });
-            }
-            None => {
-                rest = Some(action.into());
-                break;
-            }
-        }
-    }
-    match (matchers.is_empty(), rest) {
-        (true, Some(rest)) => rest,
-        (_, rest) => Matcher {
-            on_no_match: rest.map(Box::new),
-            matcher_type: (!matchers.is_empty()).then_some(MatcherType::List(MatcherList { matchers })),
-        }
-        .into(),
-    }
 }
 
 /// A header of the request, or what HTTP/2 has such a name for.

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Action, Failure, FailureReason, Match, PathMatch, Rule, ValueMatch};
+use portcullis_model::{CallMatch, Match, PathMatch, Rule, ValueMatch};
 
-use crate::routes::path_pattern;
-
-/// The status of requests that a dropped rule takes.
-const STATUS: u16 = 500;
+use crate::routes::{failing, path_pattern, widened};
 
 /// A rule that was refused, until it changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,27 +19,15 @@ pub(crate) struct Dropped {
 
 /// What stands in the place of a rule: the first of these that is taken.
 ///
-/// Source: `docs/semantics.md`, on invalid rules: requests that can be told to be of the rule are answered with an error,
-/// and a match that cannot be understood takes none.
+/// Source: `docs/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StandIn {
     /// An error for all its matches.
     Failing,
-    /// An error for those of its matches that ask for no regular expression.
-    FailingPlain,
-    /// Nothing.
+    /// An error for its matches, widened so that they have none of its regular expressions.
+    Widened,
+    /// Nothing; never for a protected rule.
     Nothing,
-}
-
-impl StandIn {
-    /// What is tried where this one is refused as well.
-    pub(crate) fn next(self) -> Option<StandIn> {
-        match self {
-            StandIn::Failing => Some(StandIn::FailingPlain),
-            StandIn::FailingPlain => Some(StandIn::Nothing),
-            StandIn::Nothing => None,
-        }
-    }
 }
 
 impl Dropped {
@@ -50,25 +35,37 @@ impl Dropped {
         Dropped { rule: Arc::clone(rule), stand_in: StandIn::Failing, message: Arc::clone(message) }
     }
 
-    /// The rule that stands in its place.
+    /// What is tried where its stand-in is refused as well.
+    pub(crate) fn next(&self) -> Option<StandIn> {
+        match self.stand_in {
+            StandIn::Failing => Some(StandIn::Widened),
+            StandIn::Widened if !self.rule.is_protected() => Some(StandIn::Nothing),
+            StandIn::Widened | StandIn::Nothing => None,
+        }
+    }
+
+    /// The rule that stands in its place. Widening is left to the table, which orders the matches first.
     pub(crate) fn instead(&self) -> Option<Arc<Rule>> {
-        let matches: Vec<Match> = match self.stand_in {
-            StandIn::Failing => self.rule.matches.clone(),
-            StandIn::FailingPlain => self
-                .rule
-                .matches
-                .iter()
-                .filter(|matched| expressions(matched).next().is_none())
-                .cloned()
-                .collect(),
-            StandIn::Nothing => Vec::new(),
-        };
-        let message = Arc::clone(&self.message);
-        let failure = Failure { status: STATUS, reason: FailureReason::RuleInvalid, message };
-        let rule =
-            Rule { matches, filters: Vec::new(), action: Action::Fail(failure), ..Rule::clone(&self.rule) };
+        let mut rule = failing(&self.rule, Arc::clone(&self.message));
+        match self.stand_in {
+            // A rule that protects nothing does not close its whole host.
+            StandIn::Widened if !self.rule.is_protected() => rule.matches.retain(|one| !widens_to_all(one)),
+            StandIn::Failing | StandIn::Widened => {}
+            StandIn::Nothing => rule.matches.clear(),
+        }
         (!rule.matches.is_empty()).then(|| Arc::new(rule))
     }
+}
+
+/// Whether nothing is left of a match's conditions once it is widened.
+fn widens_to_all(matched: &Match) -> bool {
+    let wide = widened(matched);
+    let takes_all_paths = match &wide.path {
+        PathMatch::Prefix(path) => matches!(&**path, "" | "/"),
+        PathMatch::Call(call) => *call == CallMatch::default(),
+        PathMatch::Exact(_) | PathMatch::Regex(_) => false,
+    };
+    takes_all_paths && wide.headers.is_empty() && wide != *matched
 }
 
 /// The regular expressions that a match asks for, as they are written and as trees of routes have them.

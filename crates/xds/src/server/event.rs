@@ -54,6 +54,8 @@ pub enum RefusalReason {
     Invalid,
     /// A listener's address cannot be bound now. It is tried again every few seconds.
     CannotBind,
+    /// A listener's access log cannot be had. The listener serves without it, and is tried with it again when it changes.
+    AccessLog,
 }
 
 /// A rule of a route table that an Envoy refused.
@@ -87,8 +89,8 @@ pub enum Event {
         /// What it has taken.
         resources: Vec<Arc<Resource>>,
     },
-    /// It has refused this version of a resource, which is not sent to it again; what it had before stays, and everything
-    /// else goes on.
+    /// It has refused this version of a resource, which is not sent to it again; what it had before stays, as far as
+    /// that protects no less, and everything else goes on.
     Refused {
         /// Which Envoy.
         node: Arc<Node>,

@@ -16,9 +16,10 @@ use std::sync::Arc;
 use portcullis_model::{Origin, Rule, RuleId};
 
 use super::bisection::Bisection;
-use super::dropped::{Dropped, means_the_same, quotes};
+use super::dropped::{Dropped, StandIn, means_the_same, quotes};
+use super::fallback;
 use crate::resource::Resource;
-use crate::routes::{Instead, KnownHosts, Source};
+use crate::routes::{Instead, KnownHosts, Source, WidenedRules, failing};
 
 /// Rules of a table that an Envoy refused.
 pub(crate) type DroppedRules = BTreeMap<RuleId, Dropped>;
@@ -51,6 +52,7 @@ pub(crate) struct Rules {
 struct Form {
     source: Arc<Source>,
     instead: Instead,
+    widened: WidenedRules,
     resource: Arc<Resource>,
 }
 
@@ -110,7 +112,7 @@ impl Rules {
         if let Some(asked) = &self.asked {
             return Arc::clone(&asked.resource);
         }
-        let instead = self.instead();
+        let (instead, widened) = self.instead(source);
         let resource = match instead.is_empty() {
             true => {
                 self.hosts = KnownHosts::default();
@@ -118,25 +120,37 @@ impl Rules {
             }
             false => {
                 let earlier = self.taken.as_ref().map(|taken| &*taken.source);
-                Arc::new(source.table_with(&whole.name, &instead, earlier, &mut self.hosts))
+                Arc::new(source.table_with(&whole.name, &instead, &widened, earlier, &mut self.hosts))
             }
         };
-        self.asked = Some(Form { source: Arc::clone(source), instead, resource: Arc::clone(&resource) });
+        self.asked =
+            Some(Form { source: Arc::clone(source), instead, widened, resource: Arc::clone(&resource) });
         resource
     }
 
-    /// What stands in the place of dropped rules, and of suspects whose turn has not come: those are as they were.
-    fn instead(&self) -> Instead {
+    /// What stands in the place of dropped rules, and of suspects whose turn has not come: those are as they were, unless that
+    /// would serve unprotected what they protect.
+    fn instead(&self, source: &Source) -> (Instead, WidenedRules) {
         let dropped = self.dropped.iter().map(|(id, dropped)| (id.clone(), dropped.instead()));
         let mut instead: Instead = dropped.collect();
-        let Some(search) = &self.search else { return instead };
-        let had = self.taken.as_ref().map(Form::rules).unwrap_or_default();
-        let mut wait = |id: &RuleId| drop(instead.insert(id.clone(), had.get(id).cloned()));
+        let widened = self.dropped.iter().filter(|(_, dropped)| dropped.stand_in == StandIn::Widened);
+        let mut widened: WidenedRules = widened.map(|(id, _)| id.clone()).collect();
+        let Some(search) = &self.search else { return (instead, widened) };
+        let (had, wanted) = (self.taken.as_ref().map(Form::rules).unwrap_or_default(), source.rules());
+        let mut wait = |id: &RuleId| {
+            let unprotected =
+                wanted.get(id).filter(|rule| fallback::protects_more(rule, had.get(id).map(|had| &**had)));
+            if unprotected.is_some() || self.taken.as_ref().is_some_and(|taken| taken.widened.contains(id)) {
+                widened.insert(id.clone());
+            }
+            let closed = unprotected.map(|rule| Arc::new(failing(rule, Arc::default())));
+            instead.insert(id.clone(), closed.or_else(|| had.get(id).cloned()));
+        };
         match self.replaced {
             Some(_) => search.undecided().for_each(&mut wait),
             None => search.waiting().for_each(&mut wait),
         }
-        instead
+        (instead, widened)
     }
 
     /// Takes the acknowledgement of a version; says whether there is another form to ask about.
@@ -187,7 +201,7 @@ impl Rules {
     /// Puts something else in the place of a rule; false where nothing is left to try, so that it was not at fault.
     fn replace(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
-        match dropped.stand_in.next() {
+        match dropped.next() {
             Some(next) => dropped.stand_in = next,
             None => drop(self.dropped.remove(id)),
         }
@@ -240,6 +254,17 @@ impl Rules {
         let rules = source.rules().into_iter();
         let suspects = rules.filter(|(id, rule)| !self.dropped.contains_key(id) && !is_known(rule));
         suspects.map(|(id, _)| id.clone()).collect()
+    }
+
+    /// What replaces the table that the Envoy has, where the one that it refuses as a whole protects more.
+    pub(crate) fn closed(&self) -> Option<Resource> {
+        let whole = self.whole.as_ref()?;
+        let closed =
+            fallback::table(whole.source.as_ref()?, self.taken.as_ref().map(|taken| &*taken.source))?;
+        let none = (Instead::new(), WidenedRules::new());
+        let (instead, widened) =
+            self.taken.as_ref().map_or((&none.0, &none.1), |it| (&it.instead, &it.widened));
+        Some(closed.table_with(&whole.name, instead, widened, None, &mut KnownHosts::default()))
     }
 
     /// The dropped rules, once all is known and the Envoy serves so; nothing where that was told already.

@@ -5,7 +5,7 @@
 //! that lets nothing refer to what is not there ([`stages`]): to an Envoy
 //!
 //! 1. secrets and clusters that are new or different;
-//! 2. when these are acknowledged, and the endpoints of the clusters sent: listeners and route tables;
+//! 2. when these are acknowledged, and the endpoints of the clusters sent: route tables and listeners;
 //! 3. when these are acknowledged: what is no more, in the reverse order.
 //!
 //! Then the newest snapshot becomes the target. Endpoints stand apart: those of the newest snapshot are sent at once.
@@ -29,7 +29,7 @@ use envoy_types::pb::envoy::service::discovery::v3::{
 use envoy_types::pb::google::rpc::Status;
 
 use super::edition::Edition;
-use super::event::Generation;
+use super::event::{Generation, RefusalReason};
 use super::references::{Reference, references};
 use super::refusal::Refusal;
 use super::rules::DroppedRules;
@@ -162,14 +162,16 @@ impl Session {
                 subscription.accept_others(nonce, &error.message, now)
             }
             Some(error) => (Vec::new(), subscription.refuse(nonce, &error.message, now)),
-            None => (subscription.acknowledge(nonce), Vec::new()),
+            None => subscription.acknowledge(nonce),
         };
         if !applied.is_empty() {
             self.notices.push(Notice::Applied(kind, applied));
         }
         for refusal in refusals {
-            for reference in references(kind, &refusal.resource) {
-                self.warming.remove(&reference);
+            if refusal.reason != RefusalReason::AccessLog {
+                for reference in references(kind, &refusal.resource) {
+                    self.warming.remove(&reference);
+                }
             }
             self.notices.push(Notice::Refused(kind, refusal));
         }

@@ -17,6 +17,8 @@ pub(super) struct Made {
     pub(super) used: UsedClusters,
     /// Those that were made for it.
     pub(super) shared: Vec<Arc<Resource>>,
+    /// The Secrets by which a listener validates clients.
+    pub(super) validations: Vec<Arc<Resource>>,
     /// The virtual hosts of a route table.
     hosts: KnownHosts,
 }
@@ -25,7 +27,7 @@ pub(super) struct Made {
 #[derive(Debug)]
 pub(super) struct MadeFrom {
     pub(super) listeners: Vec<Arc<Listener>>,
-    pub(super) others: Vec<HostPattern>,
+    pub(super) others: Arc<[HostPattern]>,
 }
 
 impl Made {
@@ -48,8 +50,9 @@ impl Made {
         let statistics = from.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams = Upstreams::of(backends, at, statistics.unwrap_or_default());
         let resource = make(&from, &upstreams, &mut hosts)?;
+        let validations = upstreams.validations();
         let (used, shared) = upstreams.used();
-        Some(Made { from, resource, used, shared, hosts })
+        Some(Made { from, resource, used, shared, validations, hosts })
     }
 }
 

@@ -1,5 +1,6 @@
 //! One change costs what it touches.
 
+mod growth;
 mod hosts;
 mod tuned;
 

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
+use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
 use portcullis_xds::{Event, RefusalReason, ResourceType};
@@ -113,6 +114,25 @@ async fn a_nameless_refusal_is_tracked_down() {
         .sum();
     assert_eq!(applied, 8);
     assert_eq!(rig::get(port).await, "one");
+}
+
+/// Envoy would keep the cluster that it has, and speak plaintext to a backend that is to get TLS.
+#[tokio::test]
+async fn a_rejected_cluster_that_adds_tls_is_removed() {
+    let (backend, port) = (Backend::start("one").await, free_port());
+    let Some(mut rig) = Rig::start().await else { return };
+    let draft = Draft::default().listener("web", port, "routes").routes("routes", "app");
+    let draft = draft.cluster("app").endpoints("app", &[backend.port]);
+    let unknown = TransportSocket { name: "unknown".to_owned(), ..TransportSocket::default() };
+    let with_tls = Cluster { transport_socket: Some(unknown), ..cluster("app", "app") };
+    let rejected = draft.clone().put(ResourceType::Cluster, "app", &with_tls);
+    for (draft, expected) in
+        [(&draft, "one"), (&rejected, "HTTP/1.1 503 Service Unavailable"), (&draft, "one")]
+    {
+        let generation = rig.publish(draft);
+        rig.settled(generation).await;
+        assert_eq!(rig::get(port).await, expected);
+    }
 }
 
 /// A poisoned route table and poisoned endpoints: each is found, and what was good before serves on.

@@ -130,3 +130,37 @@ fn a_refusal_has_the_cors_of_a_rule_without_backends() {
         }
     }
 }
+
+/// Semantics 1.11, with more listeners than Envoy has route tables for them, so that some share one.
+#[test]
+fn no_connection_reaches_the_hosts_of_another_listener() {
+    const LISTENERS: usize = 20;
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), Authority::default());
+    let host = |number: usize| format!("h{number}.a.test");
+    let listener = |number| {
+        let tls = "tls: {certificateRefs: [{name: c}]}";
+        format!("{{name: l{number}, hostname: {}, protocol: HTTPS, port: {port}, {tls}}}", host(number))
+    };
+    let gateway = manifests::gateway(&(0..LISTENERS).map(listener).collect::<Vec<_>>().join(", "));
+    let secret = authority.issue(&["*.a.test"]).secret("c");
+    let all = format!("{gateway}{}{}---\n{secret}", manifests::ROUTE, manifests::SERVICE);
+    fs::write(folder.path().join("all.yaml"), all).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    for (ip, own) in [NATIVE, ENVOY].into_iter().flat_map(|ip| (0..LISTENERS).map(move |own| (ip, own))) {
+        let tls = ClientConnection::new(authority.client(&[]), host(own).try_into().unwrap()).unwrap();
+        let mut connection = Connection::over(StreamOwned::new(tls, TcpStream::connect((ip, port)).unwrap()));
+        for asked in 0..=LISTENERS {
+            let claim = format!("x-portcullis-listener: Gateway/default/web/l{asked}/{}", host(asked));
+            connection
+                .send(format!("GET / HTTP/1.1\r\nHost: {}\r\n{claim}\r\n\r\n", host(asked)).as_bytes())
+                .unwrap();
+            let expected = match asked {
+                LISTENERS => 404,
+                asked if asked == own => 200,
+                _ => 421,
+            };
+            assert_eq!(connection.receive("GET").unwrap().status, expected, "{ip}: {asked} at {own}");
+        }
+    }
+}

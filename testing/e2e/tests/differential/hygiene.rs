@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use portcullis_e2e::{manifests, ports, program};
+use portcullis_e2e::{http, manifests, ports, program};
 
 use super::{ENVOY, NATIVE, engines};
 
@@ -135,4 +135,38 @@ fn is_answered(server: SocketAddr, request: &str) -> bool {
         }
     }
     answer.starts_with(b"HTTP/1.1 200 ") || answer.starts_with(b"HTTP/1.0 200 ")
+}
+
+/// Whatever follows the last colon Envoy would ignore when it routes, and repeat when it redirects.
+#[test]
+fn an_authority_that_is_no_host_and_port_is_a_bad_request() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let redirect = "filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]";
+    let redirecting = manifests::http(port).replace("backendRefs: [{name: a, port: 80}]", redirect);
+    fs::write(folder.path().join("all.yaml"), redirecting).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    let valid =
+        ["a.test", "A.test.:65535", "a.test:", "a%41_~", "[::1]:80", "[::ffff:1.2.3.4]", "1.2.3.4:080"];
+    let invalid = [
+        "a.test:1@evil.test",
+        "me@a.test",
+        "a.test:x",
+        "a.test:65536",
+        "a.test:+1",
+        "a:1:2",
+        "a%4",
+        "[::1",
+        "[x]",
+        "[1:2]",
+        "[::1::]",
+        "[::1.2.3.256]",
+        "[::1]x",
+    ];
+    for ip in [NATIVE, ENVOY] {
+        for (host, status) in valid.map(|host| (host, 302)).into_iter().chain(invalid.map(|host| (host, 400)))
+        {
+            assert_eq!(http::get((ip, port).into(), host, "/").unwrap().status, status, "{ip}: {host}");
+        }
+    }
 }

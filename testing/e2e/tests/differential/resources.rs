@@ -52,8 +52,20 @@ impl Site {
             let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
             items.push(plain_route(&format!("filler-{from}"), &[], paths));
         }
+        // With many hostnames beside these, they share virtual hosts.
+        for parent in ["test", "a.test", "x.a.test"].into_iter().filter(|_| round % 4 == 1) {
+            let hostnames: Vec<String> =
+                (0..16).map(|number| format!("{}.{parent}", label(number))).collect();
+            items.push(plain_route(&format!("hosts-{parent}"), &hostnames, ["/a/b".to_owned()]));
+        }
         items.iter().fold(self.lasting.clone(), |all, item| format!("{all}---\n{item}\n"))
     }
+}
+
+/// Labels of which some end in others, and some are wildcards.
+fn label(number: u8) -> String {
+    let letter = char::from(b"bxyz"[usize::from(number % 4)]);
+    format!("{}{letter}", ["", "a", "b", "*."][usize::from(number / 4)])
 }
 
 fn object(kind: &str, name: &str, spec: &Value) -> Value {

@@ -184,6 +184,7 @@ impl Proxy {
         let failure = match reason {
             RefusalReason::CannotBind => crate::control::cause(&bind_failure(words)),
             RefusalReason::Invalid => BindFailure::Refused,
+            RefusalReason::AccessLog => return, // it serves
         };
         let refused = Refused { version: Arc::clone(&resource.version), failure, words: Arc::clone(words) };
         self.refused.insert(Arc::clone(&resource.name), refused);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::Model;
 use portcullis_xds::native::NativeTranslator;
-use portcullis_xds::{Settings, Snapshot, Translator};
+use portcullis_xds::{RuleOverLimit, Settings, Snapshot, Translator, rules_over_limit};
 
 /// For which proxies resources are made.
 #[derive(Clone, Debug)]
@@ -40,6 +40,14 @@ impl Translation {
 }
 
 impl Translating {
+    /// The rules of a model that its proxies cannot be given.
+    pub(super) fn over_limit(&self, model: &Model) -> Vec<RuleOverLimit> {
+        match self {
+            Self::Envoy(_) => rules_over_limit(model),
+            Self::Native(_) => Vec::new(),
+        }
+    }
+
     /// The resources of the newest model.
     pub(super) fn update(&mut self, model: &Arc<Model>) -> Snapshot {
         match self {

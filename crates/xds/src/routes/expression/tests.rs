@@ -7,7 +7,11 @@ use proptest::prelude::*;
 use super::*;
 use crate::routes::query;
 
-const PATTERNS: [&str; 15] = [
+const PATTERNS: [&str; 19] = [
+    "/a(/|$)(.*)",
+    "(^/a|/b)*c?",
+    "/a$b*",
+    "/a($|1)($|2)",
     "/a.*",
     "/[a-z?]+",
     "/(a|b)/.*",
@@ -41,7 +45,7 @@ proptest! {
     fn paths_are_taken_whatever_the_query(
         pattern in prop::sample::select(&PATTERNS[..]), path in "/[ab]|/[abcAB12/%]{0,5}", query in "(\\?[abc/?=]{0,4})?",
     ) {
-        let whole = format!(r"{}(?:\?.*)?", of_path(pattern).unwrap());
+        let whole = format!(r"{}(?:\?.*)?", of_whole_path(pattern).unwrap());
         let meant = Pattern::new(pattern).unwrap().matches(path.as_bytes());
         prop_assert_eq!(takes(&whole, &format!("{path}{query}")), meant, "{} {}", pattern, whole);
     }

@@ -12,6 +12,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 
 use super::header;
+use super::radix::Node;
 use crate::routes::matching::pattern_expression;
 
 pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
@@ -43,23 +44,61 @@ impl Wanted {
         Some(Wanted { place: place(wanted.path_specifier.as_ref()?)?, others })
     }
 
+    /// What takes every request.
+    pub(super) fn everything() -> Wanted {
+        Wanted { place: Place::Any, others: Vec::new() }
+    }
+
     /// All that is asked for, where the path decides nothing else; nothing where everything is taken.
     pub(super) fn all(self) -> Option<Predicate> {
         let path = match self.place {
             Place::Exact(path) => Some(is(&path)),
-            Place::Below(path) => Some(is_below(&path)),
+            Place::Below(path) => (!path.is_empty()).then(|| is_below(&path)),
             Place::Pattern(predicate) => Some(predicate),
             Place::Any => None,
         };
-        let mut all: Vec<Predicate> = path.into_iter().chain(self.others).collect();
-        match all.len() {
-            0 => None,
-            1 => all.pop(),
-            _ => {
-                Some(Predicate { match_type: Some(MatchType::AndMatcher(PredicateList { predicate: all })) })
-            }
-        }
+        all(path.into_iter().chain(self.others).collect())
     }
+}
+
+/// All of these; nothing if there is none.
+pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
+    combined(predicates, MatchType::AndMatcher)
+}
+
+/// Any of a radix tree; nothing if there is none. `begins` holds for the requests that a branch of this key may take.
+pub(super) fn any_in(nodes: Vec<Node<Predicate>>, begins: &impl Fn(&str) -> Predicate) -> Option<Predicate> {
+    let each = nodes.into_iter().filter_map(|node| match node {
+        Node::Leaf(predicate) => Some(predicate),
+        Node::Branch(key, nodes) => all(vec![begins(&key), any_in(nodes, begins)?]),
+    });
+    combined(each.collect(), MatchType::OrMatcher)
+}
+
+/// Envoy takes no list of fewer than two.
+fn combined(mut predicate: Vec<Predicate>, how: fn(PredicateList) -> MatchType) -> Option<Predicate> {
+    match predicate.len() {
+        0 | 1 => predicate.pop(),
+        _ => Some(Predicate { match_type: Some(how(PredicateList { predicate })) }),
+    }
+}
+
+pub(super) fn not(predicate: Predicate) -> Predicate {
+    Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
+}
+
+/// Holds for every request that Envoy routes.
+pub(super) fn always() -> Predicate {
+    path_starts_with("/")
+}
+
+pub(super) fn path_starts_with(text: &str) -> Predicate {
+    single(PATH, MatchPattern::Prefix(text.to_owned()), false)
+}
+
+/// That a header matches a regular expression.
+pub(super) fn matching(name: &str, expression: String) -> Predicate {
+    single(name, MatchPattern::SafeRegex(regex(expression)), false)
 }
 
 fn place(path: &PathSpecifier) -> Option<Place> {
@@ -92,8 +131,9 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) }
 }
 
-fn of_header(wanted: &HeaderMatcher) -> Option<Predicate> {
-    if wanted.invert_match || wanted.treat_missing_header_as_empty {
+/// What a route asks of a header. A missing header fits no predicate, and so fits every negated one.
+pub(super) fn of_header(wanted: &HeaderMatcher) -> Option<Predicate> {
+    if wanted.invert_match != wanted.treat_missing_header_as_empty {
         return None;
     }
     let (pattern, ignore_case) = match wanted.header_match_specifier.as_ref()? {
@@ -103,7 +143,8 @@ fn of_header(wanted: &HeaderMatcher) -> Option<Predicate> {
         HeaderMatchSpecifier::StringMatch(text) => (pattern(text.match_pattern.as_ref()?)?, text.ignore_case),
         _ => return None,
     };
-    Some(single(&wanted.name, pattern, ignore_case))
+    let fits = single(&wanted.name, pattern, ignore_case);
+    Some(if wanted.invert_match { not(fits) } else { fits })
 }
 
 fn pattern(text: &RouteText) -> Option<MatchPattern> {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::predicate::{self, Place};
-use super::{Entry, header, listed};
-use crate::routes::shape::{FieldMatcher, MatchMap, Matcher, MatcherList, MatcherTree, MatcherType, OnMatch};
+use super::{Entry, Step, first_of, header};
+use crate::routes::shape::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch};
 
 /// Entries of one kind of path.
 pub(super) enum Run {
@@ -48,42 +48,38 @@ impl Run {
         entries.push(entry);
     }
 
-    /// As a matcher, which goes on to `rest` where none of the entries takes a request.
-    pub(super) fn matcher(self, rest: Option<OnMatch>) -> OnMatch {
+    /// As steps, which find nothing where none of the entries takes a request.
+    pub(super) fn steps(self) -> Vec<Step> {
         match self {
-            Run::Exact(run) => tree(run, predicate::is, rest),
-            Run::Below(run) => tree(run, predicate::is_below, rest),
-            Run::Listed(entries) => listed(entries, rest),
+            Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is))],
+            Run::Below(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is_below))],
+            Run::Exact(run) | Run::Below(run) => run.into_values().flatten().map(Entry::step).collect(),
+            Run::Listed(entries) => entries.into_iter().map(Entry::step).collect(),
         }
     }
 }
 
 /// The paths above one, from the nearest to the root, which is empty.
-fn above(path: &str) -> impl Iterator<Item = &str> {
+pub(super) fn above(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(path.rsplit_once('/'), |(above, _)| above.rsplit_once('/')).map(|(above, _)| above)
 }
 
 /// Entries by path. Envoy compares beginnings of texts, the longest first, so each place asks whether an element of the path
 /// ends there.
-fn tree(
-    run: BTreeMap<String, Vec<Entry>>,
-    ends: impl Fn(&str) -> predicate::Predicate,
-    rest: Option<OnMatch>,
-) -> OnMatch {
-    let places = run.into_iter().map(|(path, entries)| {
-        let entries = entries.into_iter().map(Entry::anywhere).collect();
+fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
+    let places = run.into_iter().filter_map(|(path, entries)| {
+        let then = first_of(entries.into_iter().map(|entry| entry.anywhere().step()))?;
         if path.is_empty() {
-            return ("/".to_owned(), listed(entries, None));
+            return Some(("/".to_owned(), then));
         }
-        let place = FieldMatcher { predicate: Some(ends(&path)), on_match: Some(listed(entries, None)) };
-        let list = MatcherType::List(MatcherList { matchers: vec![place] });
-        (path, Matcher { on_no_match: None, matcher_type: Some(list) }.into())
+        let when = Some(ends(&path));
+        Some((path, first_of([Step { when, then }])?))
     });
     let tree = MatcherTree {
         input: Some(header(":path")),
         prefix_match_map: Some(MatchMap { map: places.collect() }),
     };
-    Matcher { on_no_match: rest.map(Box::new), matcher_type: Some(MatcherType::Tree(tree)) }.into()
+    Matcher { on_no_match: None, matcher_type: Some(MatcherType::Tree(tree)) }.into()
 }
 
 impl Entry {

@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use portcullis_model::{
-    Action, Age, BindAddress, Cluster, ClusterKey, EndpointsKey, Failure, FailureReason, Forward,
-    HeaderMatch, HeaderName, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Match,
-    Model, PathMatch, Pattern, Port, Route, RouteOrder, Target, Timeouts, Transport, UpstreamProtocol,
-    ValueMatch, WeightedBackend,
+    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, EndpointsKey, ExternalAuth, Failure,
+    FailureReason, Filter, Forward, HeaderMatch, HeaderName, HostPattern, Listener, ListenerFilters,
+    ListenerId, ListenerProtocol, Match, Model, PathMatch, Pattern, Port, Route, RouteOrder, Target,
+    Timeouts, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
 use proptest::prelude::*;
 
 use super::*;
 use crate::resource::ResourceType;
+use crate::routes::widened;
 use crate::settings::Settings;
 use crate::translate::Translator;
 
@@ -32,7 +33,11 @@ pub(in crate::server) enum Like {
     HalfBad,
     /// What is expected in the place of the others.
     Failing,
+    Widened,
+    HalfWidened,
     Absent,
+    /// It asks a service first.
+    Protected,
 }
 
 impl Like {
@@ -43,8 +48,9 @@ impl Like {
     /// What has to stand in its place.
     pub(in crate::server) fn served(self) -> Like {
         match self {
-            Like::BadAction | Like::HalfBad => Like::Failing,
-            Like::BadMatch => Like::Absent,
+            Like::BadAction => Like::Failing,
+            Like::HalfBad => Like::HalfWidened,
+            Like::BadMatch => Like::Widened,
             good => good,
         }
     }
@@ -70,8 +76,8 @@ fn backend(like: Like) -> Option<String> {
     match like {
         Like::Good(flavour) => Some(format!("good-{flavour}")),
         Like::BadAction => Some(BAD.to_owned()),
-        Like::BadMatch | Like::HalfBad => Some("good".to_owned()),
-        Like::Failing | Like::Absent => None,
+        Like::BadMatch | Like::HalfBad | Like::Protected => Some("good".to_owned()),
+        Like::Failing | Like::Widened | Like::HalfWidened | Like::Absent => None,
     }
 }
 
@@ -89,7 +95,9 @@ fn rule(place: usize, like: Like) -> Option<Arc<Rule>> {
         Like::Absent => return None,
         Like::BadMatch => vec![bad()],
         Like::HalfBad => vec![plain(), bad()],
-        Like::Good(_) | Like::BadAction | Like::Failing => vec![plain()],
+        Like::Widened => vec![widened(&bad())],
+        Like::HalfWidened => vec![plain(), widened(&bad())],
+        Like::Good(_) | Like::BadAction | Like::Failing | Like::Protected => vec![plain()],
     };
     let action = match backend(like) {
         None => {
@@ -105,7 +113,16 @@ fn rule(place: usize, like: Like) -> Option<Arc<Rule>> {
         }
     };
     let timeouts = Timeouts::default();
-    Some(Arc::new(Rule { id: id(place), matches, filters: Vec::new(), action, timeouts, retry: None }))
+    let auth = ExternalAuth {
+        origin: origin("Service", "good".to_owned()),
+        port: Some(80),
+        cluster: cluster("good"),
+        protocol: AuthProtocol::Grpc,
+        request_headers: Vec::new(),
+        body_limit: 0,
+    };
+    let filters = (like == Like::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
+    Some(Arc::new(Rule { id: id(place), matches, filters, action, timeouts, retry: None }))
 }
 
 fn routes(all: &[Like]) -> Vec<Arc<Route>> {
@@ -255,7 +272,7 @@ fn quoted_words_find_the_rule() {
     assert_eq!(served, [table(&without).version.to_string(), expected(&all).to_string()]);
     assert_eq!(
         envoy.asked, 4,
-        "the whole, without the rule, failing it, and failing it but for the expression"
+        "the whole, without the rule, failing it, and failing it with the expression widened"
     );
 }
 
@@ -289,6 +306,26 @@ fn what_another_refused_is_doubted() {
         (Some(&whole.version), 0),
         "an Envoy that takes all serves all"
     );
+}
+
+/// While it is found out which rule is at fault, one that is to be protected is neither served as it was nor left out.
+#[test]
+fn a_suspect_that_protects_is_closed_until_its_turn() {
+    for before in [&[Like::Good(0); 4][..], &[]] {
+        let (mut rules, mut envoy) = (Rules::default(), Judge::default());
+        if !before.is_empty() {
+            envoy.settle(&mut rules, before, |_| {});
+        }
+        let all = [Like::Good(1), Like::Good(1), Like::BadAction, Like::Protected];
+        let mut served = Vec::new();
+        envoy.settle(&mut rules, &all, |form| served.push(Arc::clone(&form.version)));
+        let waiting = before.get(2).copied().unwrap_or(Like::Absent);
+        let forms =
+            [[waiting, Like::Failing], [Like::Failing, Like::Failing], [Like::Failing, Like::Protected]];
+        let forms = forms.map(|[third, last]| Arc::clone(&table(&[all[0], all[1], third, last]).version));
+        assert_eq!((served.first(), served.last()), (forms.first(), forms.last()));
+        assert!(served.iter().all(|version| forms.contains(version)), "{served:?}");
+    }
 }
 
 /// What is wrong with a table beside its rules is not laid to these.

@@ -13,7 +13,8 @@ pub(super) type Stage = (&'static [(ResourceType, Part)], &'static [ResourceType
 const ENVOY: &[Stage] = &[
     (&[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)], &[Cluster]),
     // A listener may take the address that another gives up: Envoy does both at one go.
-    (&[(Listener, Both), (Routes, Additions)], &[Cluster, Listener, Routes]),
+    // Tables come first: a new TLS listener may refer to one that Envoy has already, and does not wait for it then.
+    (&[(Routes, Additions), (Listener, Both)], &[Cluster, Listener, Routes]),
     (&[(Routes, Removals), (Cluster, Removals)], &[Routes, Cluster]),
     // An Envoy that has no more use for these unsubscribes by itself.
     (&[(Endpoints, Removals), (Secret, Removals)], &[Secret]),

@@ -8,6 +8,7 @@ use super::{Nonce, Subscription};
 use crate::limits;
 use crate::resource::Resource;
 use crate::server::event::RefusalReason;
+use crate::server::fallback::{self, Fallback};
 use crate::server::refusal::{self, Refusal};
 use crate::server::rules::Sifted;
 
@@ -16,9 +17,11 @@ pub(crate) type Quarantined = HashMap<Arc<str>, Quarantine>;
 
 /// A version that an Envoy refused.
 pub(crate) struct Quarantine {
-    pub(super) version: Arc<str>,
-    /// What serves instead.
+    pub(super) refused: Arc<Resource>,
+    /// The last version that was taken.
     pub(super) good: Option<Arc<Resource>>,
+    /// What serves instead.
+    pub(super) fallback: Fallback,
     /// When it is tried again, if time may help.
     retry: Option<Instant>,
 }
@@ -39,15 +42,23 @@ impl Subscription {
         self.suspects.limit(at);
     }
 
-    /// Takes the acknowledgement of a response; returns what the Envoy has now.
-    pub(crate) fn acknowledge(&mut self, nonce: Nonce) -> Vec<Arc<Resource>> {
+    /// Takes the acknowledgement of a response; returns what the Envoy has now, and of which listeners it lacks access logs.
+    pub(crate) fn acknowledge(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Refusal>) {
         self.suspects.answered(nonce);
-        let mut applied = Vec::new();
+        let (mut applied, mut lacking) = (Vec::new(), Vec::new());
         for name in self.unanswered.remove(&nonce).unwrap_or_default() {
             match self.answered(&name, nonce) {
                 Some(Some(resource)) => {
                     self.know(&resource);
-                    applied.push(resource);
+                    match self.replaced_by(&resource) {
+                        None => applied.push(resource),
+                        Some(Quarantine { refused, fallback: Fallback::WithoutLogs(_, message), .. }) => {
+                            applied.push(Arc::clone(refused));
+                            let (resource, message) = (Arc::clone(refused), Arc::clone(message));
+                            lacking.push(Refusal { resource, reason: RefusalReason::AccessLog, message });
+                        }
+                        Some(_) => {} // the refusal stands
+                    }
                 }
                 Some(None) => {
                     self.told.remove(&name);
@@ -55,7 +66,14 @@ impl Subscription {
                 None => {}
             }
         }
-        applied
+        (applied, lacking)
+    }
+
+    /// The quarantine whose fallback a resource is.
+    fn replaced_by(&self, resource: &Resource) -> Option<&Quarantine> {
+        let is_sent =
+            |one: &&Quarantine| one.fallback.resource().is_some_and(|it| it.version == resource.version);
+        self.quarantined.get(&resource.name).filter(is_sent)
     }
 
     fn know(&mut self, resource: &Arc<Resource>) {
@@ -63,7 +81,7 @@ impl Subscription {
             told.has = Some(Arc::clone(&resource.version));
             told.good = Some(Arc::clone(resource));
         }
-        if self.quarantined.get(&resource.name).is_some_and(|q| q.version == resource.version) {
+        if self.quarantined.get(&resource.name).is_some_and(|q| q.refused.version == resource.version) {
             self.quarantined.remove(&resource.name);
         }
         if let Some(rules) = self.tables.get_mut(&resource.name) {
@@ -122,10 +140,39 @@ impl Subscription {
         } else {
             self.pending.extend(names);
         }
-        for refusal in &refusals {
-            self.quarantine(refusal, now);
+        refusals.into_iter().filter_map(|refusal| self.fall_back(refusal, now)).collect()
+    }
+
+    /// Quarantines what was refused and chooses what serves instead; returns the refusal, unless that is not settled yet or
+    /// was told before.
+    fn fall_back(&mut self, mut refusal: Refusal, now: Instant) -> Option<Refusal> {
+        let sent = Arc::clone(&refusal.resource);
+        let tried = self.replaced_by(&sent).map(|one| (Arc::clone(&one.refused), one.fallback.clone()));
+        let tried = tried.map(|(refused, fallback)| {
+            refusal.resource = refused;
+            fallback
+        });
+        self.quarantine(&refusal, now);
+        let name = &sent.name;
+        let has_any = self.told.get(name).is_some_and(|told| told.has.is_some());
+        let quarantine = self.quarantined.get_mut(name)?;
+        if let Some(Fallback::Closed(_)) = tried {
+            quarantine.fallback = Fallback::Removed;
+            return None;
         }
-        refusals
+        if let Some(fallback) = fallback::without_logs(&sent, &refusal, tried.as_ref()) {
+            quarantine.fallback = fallback;
+            self.asked.insert(Arc::clone(name)); // its acknowledgement is needed even if the Envoy has it
+            return None;
+        }
+        quarantine.fallback = match self.tables.get(name) {
+            _ if !has_any => Fallback::LastGood,
+            Some(rules) => {
+                rules.closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
+            }
+            None => fallback::protecting(&refusal.resource, quarantine.good.as_deref()),
+        };
+        Some(refusal)
     }
 
     fn sift(&mut self, refused: &Arc<Resource>, message: &str) -> Sifted {
@@ -159,7 +206,7 @@ impl Subscription {
             self.quarantine(refusal, now);
             self.pending.insert(Arc::clone(name)); // what serves instead may differ from what it has
         }
-        (self.acknowledge(nonce), refusals)
+        (self.acknowledge(nonce).0, refusals)
     }
 
     fn quarantine(&mut self, refusal: &Refusal, now: Instant) {
@@ -173,8 +220,8 @@ impl Subscription {
         let before = self.quarantined.get(name).and_then(|quarantine| quarantine.good.clone());
         let good = taken.or(before.filter(|good| !is_refused(good)));
         let retry = (refusal.reason == RefusalReason::CannotBind).then(|| now + limits::BIND_RETRY);
-        let version = Arc::clone(&refusal.resource.version);
-        self.quarantined.insert(Arc::clone(name), Quarantine { version, good, retry });
+        let (refused, fallback) = (Arc::clone(&refusal.resource), Fallback::LastGood);
+        self.quarantined.insert(Arc::clone(name), Quarantine { refused, good, fallback, retry });
     }
 
     /// Lets go of what is to be tried again by now.

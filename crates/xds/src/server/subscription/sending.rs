@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Batch, Found, Nonce, Part, Subscription, Told};
 use crate::limits;
 use crate::resource::Resource;
+use crate::server::fallback::Fallback;
 
 /// The version of what an Envoy may have or not, because it asked for it again, or was sent something later before it
 /// answered.
@@ -86,7 +87,7 @@ impl Subscription {
 
     /// A route table as it is sent: perhaps not with all its rules.
     fn form(&mut self, name: &Arc<str>, whole: Arc<Resource>) -> Arc<Resource> {
-        let is_refused = self.quarantined.get(name).is_some_and(|refused| refused.version == whole.version);
+        let is_refused = self.quarantined.get(name).is_some_and(|one| one.refused.version == whole.version);
         if is_refused || whole.source.is_none() {
             return whole;
         }
@@ -106,7 +107,10 @@ impl Subscription {
             Found::Absent if latest.is_none() => return absent,
             Found::Absent | Found::Later => return Due::Remove,
             Found::Is(resource) => match self.quarantined.get(name) {
-                Some(refused) if refused.version == resource.version => refused.good.clone(),
+                Some(one) if one.refused.version == resource.version => match &one.fallback {
+                    Fallback::Removed => return if latest.is_some() { Due::Remove } else { absent },
+                    fallback => fallback.resource().or(one.good.as_ref()).cloned(),
+                },
                 _ => Some(resource),
             },
         };

@@ -94,5 +94,5 @@ fn statistics_are_of_clusters_and_virtual_hosts() {
     let all = json!({ "per_endpoint_stats": true, "request_response_sizes": true });
     assert_eq!(counted(&clusters), Some(all));
     assert_eq!(hosts[0]["virtual_clusters"][0]["name"], hosts[0]["name"]);
-    assert_eq!(manager["http_filters"][1]["name"], "envoy.filters.http.grpc_stats");
+    assert_eq!(manager["http_filters"][3]["name"], "envoy.filters.http.grpc_stats");
 }

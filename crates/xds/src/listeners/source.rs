@@ -1,0 +1,37 @@
+//! What a listener resource is made from, so that it can be made again with changes.
+
+use std::sync::Arc;
+
+use portcullis_model::{BindAddress, Cluster, Listener, Model, Port};
+
+use crate::backends::Backends;
+use crate::resource::Resource;
+use crate::routes::Upstreams;
+use crate::settings::Settings;
+
+/// What the resource of one address follows from.
+#[derive(Debug)]
+pub(crate) struct ListenerSource {
+    pub(super) address: BindAddress,
+    pub(crate) port: Port,
+    pub(super) settings: Settings,
+    /// The clusters that it leads to.
+    pub(super) clusters: Vec<Arc<Cluster>>,
+}
+
+impl ListenerSource {
+    /// The resource with what `change` gives in the place of some listeners; none if it gives nothing for any.
+    pub(crate) fn changed(&self, change: impl Fn(&Listener) -> Option<Listener>) -> Option<Arc<Resource>> {
+        let each = |listener: &Arc<Listener>| change(listener).map_or_else(|| Arc::clone(listener), Arc::new);
+        let port = Port { listeners: self.port.listeners.iter().map(each).collect() };
+        if port.listeners.iter().zip(&self.port.listeners).all(|(now, before)| Arc::ptr_eq(now, before)) {
+            return None;
+        }
+        let clusters = self.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster)));
+        let model = Model { clusters: Arc::new(clusters.collect()), ..Model::default() };
+        let backends = Backends::of(&model);
+        let statistics = port.listeners.first().map(|listener| listener.tuning.statistics);
+        let upstreams = Upstreams::of(&backends, &self.settings.locality, statistics.unwrap_or_default());
+        super::resource(&self.address, &port, &self.settings, &upstreams)
+    }
+}

@@ -1,0 +1,52 @@
+//! Rules that Envoy cannot be given within [`LIST_COPIES`].
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use portcullis_model::{ListenerId, Model, Origin};
+
+use crate::limits::LIST_COPIES;
+use crate::listeners;
+use crate::routes::{self, Hostnames};
+
+/// A rule with a match that is answered with 500 on a listener, because the listener's route table would be too large with it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RuleOverLimit {
+    /// Its route.
+    pub route: Origin,
+    /// Its place in the route, from 0.
+    pub index: usize,
+    /// Where it is not served.
+    pub listener: ListenerId,
+}
+
+impl fmt::Display for RuleOverLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "spec.rules[{}] has a regular expression that Envoy evaluates only in a list of routes, and the lists of \
+             listener {} would repeat more than {LIST_COPIES} matches; requests that the match may take are answered with 500",
+            self.index, self.listener
+        )
+    }
+}
+
+/// The rules of a model that its translation does not serve, sorted.
+#[must_use]
+pub fn rules_over_limit(model: &Model) -> Vec<RuleOverLimit> {
+    let mut found = BTreeSet::new();
+    for sharing in
+        model.ports.values().flat_map(|port| [listeners::in_clear(port), listeners::over_tls(port)])
+    {
+        let hostnames: Hostnames<'_> = sharing.iter().map(|listener| &listener.hostname).collect();
+        for listener in &sharing {
+            let rules = routes::rules_over_limit(listener, &hostnames).into_iter();
+            found.extend(rules.map(|(route, index)| RuleOverLimit {
+                route,
+                index,
+                listener: listener.id.clone(),
+            }));
+        }
+    }
+    found.into_iter().collect()
+}

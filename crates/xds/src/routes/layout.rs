@@ -1,0 +1,125 @@
+//! Which hostnames of a listener share a virtual host.
+//!
+//! A virtual host holds the matches of its hostnames and a copy of those that they inherit from broader ones. A virtual host for
+//! each hostname would make the table hostnames × inherited matches. So hostnames share one until their own matches are as many
+//! as the inherited ones: the copies are then no more than the originals, plus [`INHERITED_PER_HOST`] for each virtual host.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use portcullis_model::{HostPattern, Match, PathMatch};
+
+use super::index::{HostRoutes, Index};
+use super::tree;
+use crate::limits::{INHERITED_PER_HOST, INHERITED_PER_LISTENER, LIST_COPIES};
+
+/// The virtual hosts of a listener.
+pub(super) struct Layout<'i> {
+    /// In the order of their first hostnames.
+    pub(super) groups: Vec<HostGroup<'i>>,
+    /// Whether lists would pass [`LIST_COPIES`]. There are none then, and matches that need one are answered with 500.
+    pub(super) exceeds_limit: bool,
+}
+
+/// The hostnames of one virtual host.
+pub(super) struct HostGroup<'i> {
+    /// Never empty.
+    pub(super) hostnames: Vec<&'i HostPattern>,
+    /// The routes for any of them, the most specific hostname first.
+    pub(super) routes: Vec<&'i HostRoutes<'i>>,
+    /// Whether it is one hostname whose routes have to be a list, however many they are.
+    pub(super) is_list: bool,
+}
+
+/// A hostname with the routes that cover it.
+struct Host<'i> {
+    hostname: &'i HostPattern,
+    routes: Vec<&'i HostRoutes<'i>>,
+}
+
+impl<'i> Layout<'i> {
+    /// The virtual hosts for these hostnames.
+    pub(super) fn of(hostnames: impl Iterator<Item = &'i HostPattern>, index: &'i Index<'i>) -> Layout<'i> {
+        let hosts = hostnames.map(|hostname| Host { hostname, routes: index.covering(hostname) });
+        let (mut lists, mut trees): (Vec<_>, Vec<_>) = hosts.partition(Host::needs_list);
+        let mut copies = 0_usize;
+        let exceeds_limit = lists.iter().any(|host| {
+            copies = copies.saturating_add(host.list_copies());
+            copies > LIST_COPIES
+        });
+        if exceeds_limit {
+            trees.append(&mut lists);
+        }
+        let mut groups = grouped(trees);
+        groups.extend(lists.into_iter().map(|host| HostGroup { is_list: true, ..HostGroup::of(host) }));
+        groups.sort_by_key(|group| group.hostnames.first().copied());
+        Layout { groups, exceeds_limit }
+    }
+}
+
+fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
+    if hosts.iter().map(Host::inherited).sum::<usize>() <= INHERITED_PER_LISTENER {
+        return hosts.into_iter().map(HostGroup::of).collect();
+    }
+    // A wildcard stands directly before the hostnames below it, so a group inherits only what its first hostname does.
+    hosts.sort_by_cached_key(|host| tree::reversed(host.hostname));
+    let mut hosts = hosts.into_iter();
+    let mut groups = Vec::new();
+    while let Some(first) = hosts.next() {
+        let excess = first.inherited().saturating_sub(first.own());
+        let mut missing = if excess > INHERITED_PER_HOST { excess } else { 0 };
+        let mut group = HostGroup::of(first);
+        while missing > 0 {
+            let Some(host) = hosts.next() else { break };
+            missing = missing.saturating_sub(host.own());
+            group.hostnames.push(host.hostname);
+            group.routes.extend(host.routes);
+        }
+        let mut seen = BTreeSet::new();
+        group.routes.retain(|routes| seen.insert(routes.hostname));
+        group.routes.sort_by_cached_key(|routes| Reverse(routes.hostname.rank()));
+        groups.push(group);
+    }
+    groups
+}
+
+impl<'i> HostGroup<'i> {
+    fn of(host: Host<'i>) -> HostGroup<'i> {
+        HostGroup { hostnames: vec![host.hostname], routes: host.routes, is_list: false }
+    }
+}
+
+impl Host<'_> {
+    fn all(&self) -> usize {
+        self.routes.iter().map(|routes| routes.matches).sum()
+    }
+
+    fn own(&self) -> usize {
+        let own = self.routes.first().filter(|routes| routes.hostname == self.hostname);
+        own.map_or(0, |routes| routes.matches)
+    }
+
+    fn inherited(&self) -> usize {
+        self.all() - self.own()
+    }
+
+    fn needs_list(&self) -> bool {
+        self.routes.iter().any(|routes| routes.needs_list)
+    }
+
+    /// At most how many matches its list repeats: inherited ones, and for CORS all of them once for each match that may
+    /// leave a preflight request to later ones ([`super::announced`]).
+    fn list_copies(&self) -> usize {
+        let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
+        if rules().all(|rule| rule.cors().is_none()) {
+            return self.inherited();
+        }
+        let has_conditions = |matched: &&Match| {
+            let is_regex = matches!(matched.path, PathMatch::Regex(_));
+            is_regex || matched.method.is_some() || !matched.headers.is_empty() || !matched.query.is_empty()
+        };
+        let without_cors = rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
+        self.inherited()
+            .saturating_add(without_cors.filter(has_conditions).count().saturating_mul(self.all()))
+    }
+}

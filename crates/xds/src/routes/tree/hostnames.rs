@@ -1,0 +1,70 @@
+//! Finds the hostnames of a request within a shared virtual host.
+//!
+//! Envoy's maps compare `:authority` as it is written, with its case, its port and a trailing dot. So hostnames are regular
+//! expressions in a radix tree of their suffixes.
+
+use portcullis_model::HostPattern;
+
+use super::predicate::{self, Predicate};
+use super::radix::{self, Node};
+use super::{HostMatches, Step, first_of};
+use crate::routes::matching::quoted;
+use crate::routes::shape::OnMatch;
+
+/// A hostname from its end: that of a wildcard begins those of all hostnames below it.
+pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {
+    match hostname {
+        HostPattern::Any => String::new(),
+        HostPattern::Suffix(name) => name.as_str().chars().rev().chain(['.']).collect(),
+        HostPattern::Exact(name) => name.as_str().chars().rev().collect(),
+    }
+}
+
+/// A regular expression for the values of `:authority` that a hostname takes.
+pub(in crate::routes) fn authorities(hostname: &HostPattern) -> String {
+    match hostname {
+        HostPattern::Any => ".*".to_owned(),
+        HostPattern::Suffix(name) => expression(r"[^:]+\.", name.as_str()),
+        HostPattern::Exact(name) => expression("", name.as_str()),
+    }
+}
+
+fn expression(before: &str, name: &str) -> String {
+    format!(r"(?i){before}{}\.?(?::[0-9]*)?", quoted(name))
+}
+
+fn is(hostname: &HostPattern) -> Predicate {
+    predicate::matching(":authority", authorities(hostname))
+}
+
+fn ends_with(reversed: &str) -> Predicate {
+    predicate::matching(":authority", expression("[^:]*", &reversed.chars().rev().collect::<String>()))
+}
+
+/// Tries what `make` gives for each hostname of a request, the most specific first.
+pub(super) fn steps<'r>(
+    hosts: &[HostMatches<'r>],
+    make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
+) -> Vec<Step> {
+    let some = hosts.iter().filter(|host| !host.covers_all);
+    let some = some.filter_map(|host| Some((reversed(host.hostname), (host.hostname, make(host)?))));
+    let all = hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always);
+    steps_of(radix::of(some.collect())).into_iter().chain(all).collect()
+}
+
+fn steps_of(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
+    let step = |node| match node {
+        Node::Leaf((hostname, then)) => Some(Step { when: Some(is(hostname)), then }),
+        Node::Branch(key, nodes) => {
+            Some(Step { when: Some(ends_with(&key)), then: first_of(steps_of(nodes))? })
+        }
+    };
+    nodes.into_iter().filter_map(step).collect()
+}
+
+/// Holds if the predicate of any hostname of a request does; nothing if there is none.
+pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
+    let each =
+        hosts.filter_map(|(host, holds)| Some((reversed(host), predicate::all(vec![is(host), holds])?)));
+    predicate::any_in(radix::of(each.collect()), &ends_with)
+}

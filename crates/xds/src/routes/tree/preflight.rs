@@ -1,0 +1,114 @@
+//! CORS preflight requests in a match tree.
+//!
+//! A preflight request is answered by the first match that it announces, if that has CORS, and else routed like any other
+//! ([`crate::routes::announced`]). A list repeats the later routes for that. A tree can negate: it answers unless an earlier match
+//! without CORS is announced, and the request otherwise goes on to the ordinary routes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use portcullis_model::{HostPattern, Match, PathMatch};
+use portcullis_routing::Ordered;
+
+use super::predicate::{self, Predicate, Wanted};
+use super::{HostMatches, Step, by_path, first_of, hostnames, radix};
+use crate::routes::announced::answering;
+use crate::routes::matching::{canonical, header, prefix};
+use crate::routes::shape::{OnMatch, Route};
+use crate::routes::{Site, cors, rule};
+use crate::values::exact;
+
+/// Into how many parts a sequence of matches with and without CORS is split at each level.
+const PARTS: usize = 4;
+
+/// The step that answers preflight requests; none if no rule has CORS.
+pub(super) fn step(hosts: &[HostMatches<'_>], site: &Site<'_>) -> Option<Step> {
+    let paths = CorsPaths::of(hosts)?;
+    // Of the hostnames so far, by their keys: that a request announces a match without CORS.
+    let mut passing: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
+    let mut answers = BTreeMap::new();
+    for host in hosts {
+        let deciding: Vec<&Ordered<'_>> = host.http.iter().filter(|one| paths.meet(one.matched)).collect();
+        let key = hostnames::reversed(host.hostname);
+        if let Some(then) = first_announced(&deciding, site) {
+            let narrower = passing.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
+            let narrower = narrower.take_while(|(other, _)| other.starts_with(&key));
+            let narrower = narrower.map(|(_, found)| found.clone());
+            let when = hostnames::any(narrower.filter(|(other, _)| host.hostname.intersects(other)));
+            answers.insert(host.hostname, first_of([Step { when: when.map(predicate::not), then }]));
+        }
+        passing.extend(passes(&deciding).map(|passes| (key, (host.hostname, passes))));
+    }
+    let then = first_of(hostnames::steps(hosts, |host| answers.get(host.hostname)?.clone()))?;
+    Some(Step { when: predicate::of_header(&header(":method", exact("OPTIONS"))), then })
+}
+
+/// Answers a request if the first of these matches that it announces has CORS.
+fn first_announced(matches: &[&Ordered<'_>], site: &Site<'_>) -> Option<OnMatch> {
+    let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
+    in_parts(&runs, site)
+}
+
+/// Each part is guarded by the earlier parts, so that a match is repeated a logarithmic number of times.
+fn in_parts(runs: &[&[&Ordered<'_>]], site: &Site<'_>) -> Option<OnMatch> {
+    if let [run] = runs {
+        let routes = run.iter().flat_map(|ordered| answers(ordered));
+        return by_path(&routes.map(|route| rule::exempt(route, site)).collect::<Vec<_>>());
+    }
+    let (mut steps, mut earlier) = (Vec::new(), Vec::new());
+    for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
+        steps.extend(
+            in_parts(part, site).map(|then| Step { when: passes(&earlier).map(predicate::not), then }),
+        );
+        earlier.extend(part.iter().copied().flatten());
+    }
+    first_of(steps)
+}
+
+fn has_cors(ordered: &Ordered<'_>) -> bool {
+    answering(ordered.rule).is_some()
+}
+
+fn answers(ordered: &Ordered<'_>) -> Vec<Route> {
+    let routes = |cors| cors::preflights(cors, ordered.matched, &rule::name(ordered));
+    answering(ordered.rule).map(routes).unwrap_or_default()
+}
+
+/// That a request announces one of these matches that has no CORS; nothing if there is none.
+fn passes(matches: &[&Ordered<'_>]) -> Option<Predicate> {
+    let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
+        let key = literal(ordered.matched).unwrap_or_default();
+        let announcements = cors::announcing(ordered.matched).into_iter();
+        announcements.filter_map(move |wanted| Some((key.clone(), Wanted::of(&wanted)?.all()?)))
+    });
+    predicate::any_in(radix::of(each.collect()), &predicate::path_starts_with)
+}
+
+/// The text with which all paths of a match begin, unless it is a regular expression.
+fn literal(matched: &Match) -> Option<String> {
+    match &matched.path {
+        PathMatch::Exact(path) => Some(canonical(path).into_owned()),
+        PathMatch::Prefix(path) => Some(prefix(path)),
+        PathMatch::Regex(_) | PathMatch::Call(_) => None,
+    }
+}
+
+/// The paths of all matches with CORS, each as a prefix. A match that shares no path with them decides nothing.
+struct CorsPaths(BTreeSet<String>);
+
+impl CorsPaths {
+    fn of(hosts: &[HostMatches<'_>]) -> Option<CorsPaths> {
+        let with_cors = hosts.iter().flat_map(|host| &host.http).filter(|ordered| has_cors(ordered));
+        let paths: BTreeSet<_> =
+            with_cors.map(|ordered| literal(ordered.matched).unwrap_or_default()).collect();
+        (!paths.is_empty()).then_some(CorsPaths(paths))
+    }
+
+    fn meet(&self, matched: &Match) -> bool {
+        let Some(path) = literal(matched) else { return true };
+        let below = format!("{path}/");
+        self.0.contains(&path)
+            || super::run::above(&path).any(|above| self.0.contains(above))
+            || self.0.range(below.clone()..).next().is_some_and(|other| other.starts_with(&below))
+    }
+}

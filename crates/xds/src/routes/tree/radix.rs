@@ -1,0 +1,101 @@
+//! A radix tree of logarithmic depth, for lookups that Envoy's own maps cannot do.
+
+/// Items up to which a list is not split.
+const LEAVES: usize = 8;
+/// A branch holds at most this fraction of its parent's items; a larger part is split within the parent.
+const FAN_OUT: usize = 4;
+
+/// An entry of a list. Lists are ordered: a key comes before the keys that are prefixes of it.
+pub(super) enum Node<T> {
+    Leaf(T),
+    /// Items whose keys all begin with this text.
+    Branch(String, Vec<Node<T>>),
+}
+
+/// The tree of items with ASCII keys.
+pub(super) fn of<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
+    items.sort_by(|(one, _), (other, _)| other.cmp(one));
+    let mut nodes = Vec::new();
+    let largest = items.len() / FAN_OUT;
+    split(items, largest, &mut nodes);
+    nodes
+}
+
+fn split<T>(items: Vec<(String, T)>, largest: usize, nodes: &mut Vec<Node<T>>) {
+    if items.len() <= LEAVES {
+        return nodes.extend(leaves(items));
+    }
+    let shared = common_prefix(&items).len();
+    let mut items = items.into_iter().peekable();
+    while let Some(first) = items.next() {
+        let byte = first.0.as_bytes().get(shared).copied();
+        let others =
+            std::iter::from_fn(|| items.next_if(|(key, _)| key.as_bytes().get(shared) == byte.as_ref()));
+        let part: Vec<_> = std::iter::once(first).chain(others).collect();
+        if byte.is_none() || part.len() <= 2 {
+            nodes.extend(leaves(part));
+        } else if part.len() > largest.max(LEAVES) {
+            split(part, largest, nodes);
+        } else {
+            nodes.push(Node::Branch(String::from_utf8_lossy(common_prefix(&part)).into_owned(), of(part)));
+        }
+    }
+}
+
+fn leaves<T>(items: Vec<(String, T)>) -> impl Iterator<Item = Node<T>> {
+    items.into_iter().map(|(_, item)| Node::Leaf(item))
+}
+
+/// Of sorted items.
+fn common_prefix<T>(items: &[(String, T)]) -> &[u8] {
+    let (Some((first, _)), Some((last, _))) = (items.first(), items.last()) else { return &[] };
+    let length = first.bytes().zip(last.bytes()).take_while(|(one, other)| one == other).count();
+    first.as_bytes().get(..length).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The keys that begin a text, in the order in which they are found; adds the entries that are looked at.
+    fn lookup(nodes: &[Node<String>], text: &str, looked_at: &mut usize) -> Vec<String> {
+        *looked_at += nodes.len();
+        let found = nodes.iter().flat_map(|node| match node {
+            Node::Leaf(key) if text.starts_with(key) => vec![key.clone()],
+            Node::Branch(prefix, nodes) if text.starts_with(prefix) => lookup(nodes, text, looked_at),
+            Node::Leaf(_) | Node::Branch(..) => Vec::new(),
+        });
+        found.collect()
+    }
+
+    fn depth(nodes: &[Node<String>]) -> usize {
+        let below = |node: &Node<String>| if let Node::Branch(_, nodes) = node { depth(nodes) } else { 0 };
+        1 + nodes.iter().map(below).max().unwrap_or(0)
+    }
+
+    fn tree(keys: impl Iterator<Item = String>) -> Vec<Node<String>> {
+        of(keys.map(|key| (key.clone(), key)).collect())
+    }
+
+    /// A hundred times the keys cost twice the comparisons, and longer keys are found first.
+    #[test]
+    fn a_lookup_is_logarithmic() {
+        for (count, most) in [(100, 20), (1_000, 30), (10_000, 40)] {
+            let digits = count.to_string().len() - 1;
+            let key = |number: usize| format!("host-{number:0digits$}");
+            let nodes = tree((0..count).map(key).chain(["host".to_owned()]));
+            for number in 0..count {
+                let mut looked_at = 0;
+                assert_eq!(lookup(&nodes, &key(number), &mut looked_at), [key(number), "host".to_owned()]);
+                assert!(looked_at <= most + 1, "{looked_at} of {count}");
+            }
+        }
+    }
+
+    /// Keys that branch at every byte do not nest at every byte.
+    #[test]
+    fn the_depth_is_logarithmic() {
+        let keys = (1..250).flat_map(|length| ["b", "c", "d"].map(|end| "a".repeat(length) + end));
+        assert_eq!(depth(&tree(keys)), 5);
+    }
+}

@@ -1,0 +1,105 @@
+//! One virtual host: a list of routes where they are few, else a match tree.
+
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
+use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, VirtualCluster};
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use portcullis_model::{HostPattern, ListenerFilters, Route as ModelRoute};
+use portcullis_routing::{Ordered, in_order};
+
+use super::hosts::spellings;
+use super::layout::HostGroup;
+use super::matching::header;
+use super::shape::{Matcher, Route, VirtualHost};
+use super::tree::{self, HostMatches};
+use super::widened::WidenedMatches;
+use super::{Site, WidenedRules, announced, domain, misdirected, rule};
+use crate::limits::LIST_ROUTES;
+use crate::values::{matcher, regex};
+use crate::{auth, names};
+
+/// The virtual host of a group. `site` is that of its first hostname.
+pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules) -> VirtualHost {
+    let listener = site.listener;
+    let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
+    let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
+    let replaced = WidenedMatches::of(rules, |rule, matched| {
+        widened.contains(&rule.id) || (needs_list && !tree::can_hold(matched))
+    });
+    let hosts: Vec<HostMatches<'_>> = (group.routes.iter())
+        .map(|host| HostMatches {
+            hostname: host.hostname,
+            covers_all: group.hostnames.iter().all(|one| host.hostname.meet(one) == Some(one)),
+            grpc: ordered(&host.grpc, site, &replaced),
+            http: ordered(&host.http, site, &replaced),
+        })
+        .collect();
+    let grpc = hosts.iter().flat_map(|host| &host.grpc);
+    let all: Vec<Ordered<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
+    let typed_per_filter_config = auth::of_host(all.iter().map(|ordered| &**ordered.rule), site);
+    let (routes, matcher) = routing(group, &hosts, &all, site);
+    let prefix = names::host_prefix(&listener.id);
+    let domains = || group.hostnames.iter().filter_map(|hostname| domain(hostname));
+    let shared = if group.hostnames.len() > 1 { "+" } else { "" };
+    let name = format!("{prefix}{}{shared}", domains().next().unwrap_or_default());
+    let virtual_clusters =
+        if listener.tuning.statistics.hosts { counters(group, &prefix) } else { Vec::new() };
+    let domains = domains().flat_map(spellings).collect();
+    VirtualHost { name, domains, routes, virtual_clusters, typed_per_filter_config, matcher }
+}
+
+fn ordered<'r>(
+    routes: &[&'r Arc<ModelRoute>],
+    site: &Site<'_>,
+    replaced: &'r WidenedMatches<'r>,
+) -> Vec<Ordered<'r>> {
+    let ordered = in_order(site.listener.route_order, routes.iter().copied());
+    ordered.into_iter().map(|ordered| replaced.apply(ordered)).collect()
+}
+
+/// The list of routes, or the tree.
+fn routing(
+    group: &HostGroup<'_>,
+    hosts: &[HostMatches<'_>],
+    all: &[Ordered<'_>],
+    site: &Site<'_>,
+) -> (Vec<Route>, Option<Matcher>) {
+    let listener = site.listener;
+    let first = site.tls.then(|| rule::exempt(misdirected::of_other_listeners(listener), site));
+    if let ListenerFilters::Fail(failure) = &listener.filters {
+        return (first.into_iter().chain([rule::catching(failure.status)]).collect(), None);
+    }
+    // Filters are turned on with a route; every request has to have one, so that they are asked about it.
+    let last = (!listener.filters.is_empty()).then(|| rule::not_found(site));
+    if group.is_list || (group.hostnames.len() == 1 && all.len() <= LIST_ROUTES) {
+        let routes = list(all, site);
+        if group.is_list || routes.len() <= LIST_ROUTES {
+            return (first.into_iter().chain(routes).chain(last).collect(), None);
+        }
+    }
+    (Vec::new(), tree::of(first, hosts, last, group.hostnames.len() > 1, site))
+}
+
+/// The routes for these matches, in their order.
+fn list(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
+    let cors = ordered.iter().any(|ordered| ordered.rule.cors().is_some());
+    let announced = if cors { announced::routes(ordered, site) } else { Vec::new() };
+    announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, site))).collect()
+}
+
+/// What counts the requests of each hostname. Envoy takes the first that matches, so the most specific come first.
+fn counters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
+    let counter = |hostname: &&HostPattern| {
+        let requests = match group.hostnames.len() {
+            1 => HeaderMatcher {
+                name: ":authority".to_owned(),
+                header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(true)),
+                ..HeaderMatcher::default()
+            },
+            _ => header(":authority", matcher(MatchPattern::SafeRegex(regex(tree::authorities(hostname))))),
+        };
+        Some(VirtualCluster { name: format!("{prefix}{}", domain(hostname)?), headers: vec![requests] })
+    };
+    group.hostnames.iter().rev().filter_map(counter).collect()
+}

@@ -1,0 +1,100 @@
+//! Matches that Envoy cannot evaluate, widened to ones that it can. Their requests are answered with 500, and so never reach a
+//! broader route.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use portcullis_model::{
+    Action, CallMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule, RuleId,
+    ValueMatch,
+};
+use portcullis_routing::Ordered;
+
+use super::expression::literal_prefix;
+use super::matching::quoted;
+
+/// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
+const PREFIX_BYTES: usize = 32;
+
+/// A match that takes all requests of another, and has none of its regular expressions or query parameters.
+pub(crate) fn widened(matched: &Match) -> Match {
+    let exact = |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
+    let path = match &matched.path {
+        PathMatch::Regex(pattern) => starting_with(&literal_prefix(pattern.as_str())),
+        PathMatch::Call(call) => {
+            PathMatch::Call(CallMatch { service: exact(&call.service), method: exact(&call.method) })
+        }
+        path @ (PathMatch::Exact(_) | PathMatch::Prefix(_)) => path.clone(),
+    };
+    let header = |header: &HeaderMatch| match &header.value {
+        ValueMatch::Exact(_) => Some(header.clone()),
+        ValueMatch::Regex(_) => Some(HeaderMatch {
+            name: header.name.clone(),
+            value: ValueMatch::Regex(Pattern::new(".*").ok()?),
+        }),
+    };
+    let headers = matched.headers.iter().filter_map(header).collect();
+    Match { path, method: matched.method.clone(), headers, query: Vec::new() }
+}
+
+fn starting_with(prefix: &str) -> PathMatch {
+    let prefix = prefix.get(..PREFIX_BYTES).unwrap_or(prefix);
+    let pattern = Pattern::new(&format!("{}.*", quoted(prefix))).ok().filter(|_| prefix.len() > 1);
+    pattern.map_or_else(|| PathMatch::Prefix("".into()), PathMatch::Regex)
+}
+
+/// A rule with the matches of another that answers with 500.
+pub(crate) fn failing(rule: &Rule, message: Arc<str>) -> Rule {
+    let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
+    Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule.clone() }
+}
+
+/// What replaces some matches of a virtual host. Matches are ordered first and replaced then, so that each keeps its precedence.
+pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<Match>>)>);
+
+impl<'r> WidenedMatches<'r> {
+    /// For the matches of these rules that `is_widened` selects.
+    pub(super) fn of(
+        rules: impl Iterator<Item = &'r Arc<Rule>>,
+        is_widened: impl Fn(&Rule, &Match) -> bool,
+    ) -> WidenedMatches<'r> {
+        let concerned = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
+        let replaced = |rule: &'r Arc<Rule>| {
+            let each = rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched)));
+            (&rule.id, (Arc::new(failing(rule, Arc::default())), each.collect()))
+        };
+        WidenedMatches(concerned.map(replaced).collect())
+    }
+
+    /// A match, or what replaces it.
+    pub(super) fn apply<'a>(&'a self, ordered: Ordered<'a>) -> Ordered<'a> {
+        let Some((rule, matches)) = self.0.get(&ordered.rule.id) else { return ordered };
+        match matches.get(ordered.match_index) {
+            Some(Some(matched)) => Ordered { rule, matched, ..ordered },
+            _ => ordered,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A regular expression gives way to the text with which all its paths begin.
+    #[test]
+    fn a_path_is_widened_to_its_literal_prefix() {
+        for (pattern, expected) in [
+            ("/admin/[a-z]+", Some("/admin/.*")),
+            ("^/a\\.b(x|y){40}$", Some("/a\\.b.*")),
+            ("/admin|/api", Some("/a.*")),
+            ("/admins?", Some("/admin.*")),
+            ("(?i)/admin", None),
+            (".*\\.php", None),
+        ] {
+            let path = PathMatch::Regex(Pattern::new(pattern).unwrap());
+            let path = widened(&Match { path, method: None, headers: Vec::new(), query: Vec::new() }).path;
+            let regex = |text| PathMatch::Regex(Pattern::new(text).unwrap());
+            assert_eq!(path, expected.map_or(PathMatch::Prefix("".into()), regex), "{pattern}");
+        }
+    }
+}
