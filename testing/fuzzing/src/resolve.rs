@@ -1,19 +1,19 @@
-//! Resolution of arbitrary objects: whatever admission lets through makes nothing panic, and following a change
-//! gives what resolving afresh gives.
+//! Resolution of arbitrary objects: nothing panics, whether admission accepts them or only salvages a part,
+//! and following a change gives what resolving afresh gives.
 //!
 //! The bytes are YAML; good seeds are the examples and the cases of the resolve crate.
 
 use std::path::Path;
 
 use portcullis_resolve::{Engine, Resolver, resolve};
-use portcullis_store::{Change, Store};
+use portcullis_store::Store;
 
 pub(crate) fn run(bytes: &[u8]) {
-    let loaded = portcullis_files::read(Path::new("fuzz.yaml"), bytes);
+    let mut loaded = portcullis_files::read(Path::new("fuzz.yaml"), bytes);
     let engine = Engine::native_from_files().assuming_bound();
     let half = loaded.objects.len() / 2;
     let mut store = Store::new();
-    let mut objects = loaded.objects.into_iter().map(Change::Put);
+    let mut objects = loaded.take_changes();
     store.apply(objects.by_ref().take(half));
     let mut resolver = Resolver::new(engine.clone(), &store);
     let changes = store.apply(objects);

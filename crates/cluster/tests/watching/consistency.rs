@@ -169,7 +169,10 @@ async fn a_new_route_comes_no_earlier_than_a_policy_that_was_created_before_it()
         "metadata": {"name": "p", "namespace": "default"}, "spec": {"targetRefs": [target]}}));
     fake.put(route("r", "a"));
     watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "r"))).await;
-    assert_eq!(watcher.changes, ["SecurityPolicy/default/p", "HTTPRoute/default/r"]);
+    assert_eq!(
+        watcher.changes,
+        ["SecurityPolicy/default/p", "-Ancestors(SecurityPolicy/default/p)", "HTTPRoute/default/r"]
+    );
 }
 
 /// The policy waits for its CA; meanwhile the route would reach the new Service in plaintext.
@@ -190,5 +193,13 @@ async fn a_route_comes_no_earlier_than_the_tls_policy_of_its_new_service() {
     fake.put(service("a"));
     fake.put(route("r", "a"));
     watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "r"))).await;
-    assert_eq!(watcher.changes, ["Service/default/a", "BackendTLSPolicy/default/p", "HTTPRoute/default/r"]);
+    assert_eq!(
+        watcher.changes,
+        [
+            "Service/default/a",
+            "BackendTLSPolicy/default/p",
+            "-Ancestors(BackendTLSPolicy/default/p)",
+            "HTTPRoute/default/r"
+        ]
+    );
 }

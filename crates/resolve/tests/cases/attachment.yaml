@@ -181,7 +181,7 @@ given:
 expect:
   HTTPRoute/invalid: {parents: [{ref: gw, Accepted: False/UnsupportedValue}]}
   Gateway/gw: {listeners: {web: {attachedRoutes: 1}}}
-  model: {routes: {gw/web: [fine, invalid], other/web: [elsewhere]}}
+  model: {routes: {gw/web: [fine], other/web: [elsewhere]}}
 ---
 name: attachedRoutes counts though the listener's certificate and the route's backend are unresolved
 given:

@@ -41,7 +41,7 @@ given:
         filters: [{type: ExtensionRef, extensionRef: {group: example.com, kind: Login, name: x}}]
   - {HTTPRoute: open, parentRefs: [{name: gw}], rules: [{matches: *matches}]}
 expect:
-  model: {matches: {protected: [[RegularExpression /admin/.*, PathPrefix /api/ POST]], open: []}}
+  model: {matches: {protected: [[RegularExpression /admin/.*, PathPrefix /api/ POST]]}}
 ---
 name: a listener with an invalid TLS floor and a rejected ListenerSet keep their hostnames from a broader listener
 given:

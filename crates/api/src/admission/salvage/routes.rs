@@ -24,6 +24,9 @@ const PLAIN_FILTERS: [&str; 6] = [
     "CORS",
 ];
 
+/// Segments of an invalid path that are tried as its prefix: each costs a validation.
+const MAX_SEGMENTS: usize = 8;
+
 /// A route whose hostnames are all unreadable attaches nowhere: without them it would take every host.
 pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     let hostnames = readable::<Hostname>(written, "hostnames");
@@ -89,7 +92,13 @@ fn http_path(written: &Value) -> (Value, bool) {
     let end = rooted.find(['?', '#', '%', ' ']).unwrap_or(rooted.len());
     let mut valid = prefix("/");
     let mut path = String::new();
-    for segment in rooted.get(..end).unwrap_or_default().split('/').filter(|segment| !segment.is_empty()) {
+    for segment in rooted
+        .get(..end)
+        .unwrap_or_default()
+        .split('/')
+        .filter(|segment| !segment.is_empty())
+        .take(MAX_SEGMENTS)
+    {
         path = format!("{path}/{segment}");
         if !is_valid::<HttpPathMatch>(&prefix(&path)) {
             break;
