@@ -10,6 +10,7 @@
 mod claims;
 mod question;
 pub(crate) mod refusals;
+mod single_use;
 
 use std::collections::BTreeMap;
 
@@ -129,11 +130,22 @@ fn steps<'a>(
     let whose = if asker == Asker::Listener { "listener" } else { "rule" };
     let mut steps = BTreeMap::new();
     for (turn, auth) in auths.enumerate() {
-        let config = any(&question::config(auth, site.cluster(&auth.cluster), asker));
-        let digest = Sha256::digest(&config.value);
+        let pooled = question::config(auth, site.cluster(&auth.cluster), asker);
+        let digest = Sha256::digest(any(&pooled).value);
         let hex: String = digest.iter().take(NAME_BYTES).map(|byte| format!("{byte:02x}")).collect();
-        let question = Step { config, on: switch(false), off: Some(switch(true)) };
-        let parts = [claims::before(auth), Some(question), claims::after(auth)].into_iter().flatten();
+        let (detection, checks) = if single_use::is_needed(auth) {
+            let unpooled = question::config(auth, site.single_use_cluster(&auth.cluster), asker);
+            (Some(single_use::detection()), single_use::split(pooled, unpooled).into())
+        } else {
+            (None, vec![pooled])
+        };
+        let checks = checks.iter().map(|check| Step {
+            config: any(check),
+            on: switch(false),
+            off: Some(switch(true)),
+        });
+        let parts =
+            detection.into_iter().chain(claims::before(auth)).chain(checks).chain(claims::after(auth));
         steps.extend(parts.enumerate().map(|(part, step)| (format!("{whose}/{turn:02}/{hex}/{part}"), step)));
     }
     steps

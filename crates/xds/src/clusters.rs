@@ -29,7 +29,7 @@ use serde_json::Value;
 use crate::json::JsonError;
 use crate::names;
 use crate::resource::Resource;
-use crate::routes::{UsedCluster, usual_retries};
+use crate::routes::{ClusterVariant, UsedCluster, usual_retries};
 use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream, transport_socket};
 use crate::{endpoints, tls};
@@ -69,16 +69,15 @@ pub(crate) fn resource(
         }
     }
     let protocol = used.cluster.key.protocol;
-    if used.retries || used.tls_defaults.is_some() {
+    if used.variant != ClusterVariant::Plain || used.tls_defaults.is_some() {
         // To logs and metrics it is the same backend as without.
         cluster.alt_stat_name =
-            names::cluster(&used.cluster, used.client.as_deref(), None, false).to_string();
+            names::cluster(&used.cluster, used.client.as_deref(), None, ClusterVariant::Plain).to_string();
     }
     let wanted = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
     let negotiates = wanted.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
-    if let Some(mut options) = http_options(protocol, negotiates) {
-        options.retry_policy = used.retries.then(usual_retries);
+    if let Some(options) = http_options(protocol, negotiates, used.variant) {
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     if let Some(wanted) = &wanted {
@@ -110,7 +109,7 @@ pub fn static_cluster(
         client,
         tls_defaults: None,
         statistics: Statistics::default(),
-        retries: false,
+        variant: ClusterVariant::Plain,
     };
     resource(&name.into(), &used, named, settings).json_with_keys()
 }
@@ -170,7 +169,11 @@ fn origins(used: &UsedCluster) -> Vec<Origin> {
     std::iter::once(used.cluster.key.endpoints.origin.clone()).chain(policy).chain(client).collect()
 }
 
-fn http_options(protocol: UpstreamProtocol, negotiates: bool) -> Option<HttpProtocolOptions> {
+fn http_options(
+    protocol: UpstreamProtocol,
+    negotiates: bool,
+    variant: ClusterVariant,
+) -> Option<HttpProtocolOptions> {
     let http1 = Http1ProtocolOptions { enable_trailers: true, ..Http1ProtocolOptions::default() };
     let http2 = Http2ProtocolOptions { allow_connect: true, ..Http2ProtocolOptions::default() };
     let chosen = match protocol {
@@ -186,11 +189,13 @@ fn http_options(protocol: UpstreamProtocol, negotiates: bool) -> Option<HttpProt
     let common = CommonOptions {
         idle_timeout: (protocol == UpstreamProtocol::Http1).then(|| duration(HTTP1_IDLE)),
         max_headers_count: Some(number(MOST_FIELDS)),
+        max_requests_per_connection: (variant == ClusterVariant::SingleUse).then(|| number(1)),
         ..CommonOptions::default()
     };
     Some(HttpProtocolOptions {
         upstream_protocol_options: Some(chosen),
         common_http_protocol_options: Some(common),
+        retry_policy: (variant == ClusterVariant::Retries).then(usual_retries),
         ..HttpProtocolOptions::default()
     })
 }

@@ -2,7 +2,7 @@
 
 mod authority;
 mod chains;
-mod connection_auth;
+pub(crate) mod connection_auth;
 mod filters;
 mod http;
 mod l4;

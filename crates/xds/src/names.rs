@@ -12,6 +12,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::limits::TLS_TABLES;
+use crate::routes::ClusterVariant;
 
 /// A cluster without endpoints: what is sent there is answered with 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
@@ -74,12 +75,12 @@ pub(crate) fn endpoints(key: &EndpointsKey) -> Arc<str> {
     key.to_string().into()
 }
 
-/// A backend as it is spoken to by listeners with a client certificate and TLS defaults, with a policy of retries or without.
+/// A backend as it is spoken to by listeners with a client certificate and TLS defaults, in one of its variants.
 pub(crate) fn cluster(
     cluster: &Cluster,
     client: Option<&Certificate>,
     tls_defaults: Option<&BackendTlsDefaults>,
-    retries: bool,
+    variant: ClusterVariant,
 ) -> Arc<str> {
     let mut name = cluster.key.to_string();
     if let Some(client) = client.filter(|_| cluster.tls.is_some()) {
@@ -88,9 +89,11 @@ pub(crate) fn cluster(
     if let Some(defaults) = tls_defaults {
         let _ = write!(name, "?tls={}", digest(defaults));
     }
-    if retries {
-        name.push_str("?retries");
-    }
+    name.push_str(match variant {
+        ClusterVariant::Plain => "",
+        ClusterVariant::Retries => "?retries",
+        ClusterVariant::SingleUse => "?single-use",
+    });
     name.into()
 }
 

@@ -58,8 +58,17 @@ pub(crate) struct UsedCluster {
     pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
     /// What is counted of it.
     pub(crate) statistics: Statistics,
-    /// Whether it has the policy of retries of rules that have none.
-    pub(crate) retries: bool,
+    pub(crate) variant: ClusterVariant,
+}
+
+/// What sets the clusters of one backend apart, where Envoy has no setting for each request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterVariant {
+    Plain,
+    /// It has the retry policy of rules that have none.
+    Retries,
+    /// Each connection carries one request.
+    SingleUse,
 }
 
 /// The clusters that something leads to, with their names.
@@ -152,10 +161,10 @@ impl<'m> Upstreams<'m> {
 
     /// The name of a cluster with the client certificate and TLS defaults of a listener.
     pub(crate) fn cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
-        self.variant(key, listener, false)
+        self.variant(key, listener, ClusterVariant::Plain)
     }
 
-    fn variant(&self, key: &ClusterKey, listener: &Listener, retries: bool) -> String {
+    fn variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
         let Some(cluster) = self.backends.model.clusters.get(key) else {
             self.lacks.set(true);
             return names::ABSENT.to_owned();
@@ -163,11 +172,11 @@ impl<'m> Upstreams<'m> {
         let own = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         let client = own.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
-        let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), retries);
+        let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), variant);
         let shown = client.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
         let used =
-            UsedCluster { cluster: Arc::clone(cluster), client: shown, tls_defaults, statistics, retries };
+            UsedCluster { cluster: Arc::clone(cluster), client: shown, tls_defaults, statistics, variant };
         self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
     }
@@ -221,8 +230,14 @@ impl Site<'_> {
         self.upstreams.cluster(key, self.listener)
     }
 
+    /// The same for requests whose connection must not be reused.
+    pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
+        self.upstreams.variant(key, self.listener, ClusterVariant::SingleUse)
+    }
+
     /// The same for the requests of a rule.
     fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
-        self.upstreams.variant(key, self.listener, retry::is_usual(rule))
+        let variant = if retry::is_usual(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
+        self.upstreams.variant(key, self.listener, variant)
     }
 }

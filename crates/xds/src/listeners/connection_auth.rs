@@ -2,11 +2,14 @@
 //! pool for their client connection alone.
 //!
 //! Envoy keys its pools by the hashable filter state that is shared with the upstream connection. Only these requests get
-//! such state, so all others share one pool, and no cluster is duplicated.
+//! such state, so all others share one pool, and no cluster is duplicated. Mirrored requests ignore that state, so
+//! their credentials are redacted. Check requests ignore it too: see `auth::single_use`.
 
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
+use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
 use envoy_types::pb::envoy::config::core::v3::{
-    DataSource, SubstitutionFormatString, TypedExtensionConfig, data_source,
+    HeaderValueOption, SubstitutionFormatString, TypedExtensionConfig,
 };
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
@@ -29,16 +32,27 @@ use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, Googl
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
 
-use crate::values::any;
+use crate::routes::formatted;
+use crate::values::{any, text};
 
 const NAME: &str = "envoy.filters.http.set_filter_state/connection-auth";
 
-/// Envoy joins repeated headers with commas. `\C` is any byte, so a value need not be UTF-8.
-const CREDENTIALS: &str = r"(?i)(?:\C*,)?[ \t]*(?:ntlm|negotiate)\C*";
+/// The filter state that holds what a mirror gets in place of such credentials.
+const REDACTED: &str = "portcullis.redacted_credentials";
+
+/// The headers that may hold such credentials.
+pub(crate) const HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
+
+/// Matches their values up to the scheme, and captures it. Envoy joins repeated headers with commas. `\C` is any byte, so a
+/// value need not be UTF-8.
+pub(crate) const SCHEME: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
 
 /// The filter. It has to follow all filters that may set credentials.
 pub(super) fn filter() -> HttpFilter {
-    let config = Config { on_request_headers: vec![pool_key()], ..Config::default() };
+    let config = Config {
+        on_request_headers: vec![pool_key(), state(REDACTED, "envoy.string", "redacted")],
+        ..Config::default()
+    };
     let conditional = ExtensionWithMatcher {
         xds_matcher: Some(skip_without_credentials()),
         extension_config: Some(TypedExtensionConfig {
@@ -54,23 +68,40 @@ pub(super) fn filter() -> HttpFilter {
     }
 }
 
+/// The changes to a mirrored request. Without the filter state their value is empty, and Envoy skips them.
+pub(crate) fn redactions() -> Vec<HeaderMutation> {
+    let redaction = |header| {
+        let overwrite = HeaderValueOption {
+            append_action: HeaderAppendAction::OverwriteIfExists.into(),
+            ..formatted(header, &format!("%FILTER_STATE({REDACTED}:PLAIN)%"))
+        };
+        HeaderMutation { action: Some(header_mutation::Action::Append(overwrite)) }
+    };
+    HEADERS.map(redaction).into()
+}
+
 fn pool_key() -> FilterStateValue {
-    let id = data_source::Specifier::InlineString("%CONNECTION_ID%".to_owned());
-    let format = Format::TextFormatSource(DataSource { specifier: Some(id), ..DataSource::default() });
     FilterStateValue {
-        key: Some(Key::ObjectKey("portcullis.client_connection".to_owned())),
-        factory_key: "envoy.hashable_string".to_owned(),
+        shared_with_upstream: SharedWithUpstream::Once.into(),
+        ..state("portcullis.client_connection", "envoy.hashable_string", "%CONNECTION_ID%")
+    }
+}
+
+fn state(key: &str, factory: &str, format: &str) -> FilterStateValue {
+    let format = Format::TextFormatSource(text(format.to_owned()));
+    FilterStateValue {
+        key: Some(Key::ObjectKey(key.to_owned())),
+        factory_key: factory.to_owned(),
         value: Some(Value::FormatString(SubstitutionFormatString {
             format: Some(format),
             ..Default::default()
         })),
-        shared_with_upstream: SharedWithUpstream::Once.into(),
         ..FilterStateValue::default()
     }
 }
 
 fn skip_without_credentials() -> Matcher {
-    let predicate = ["authorization", "proxy-authorization"].map(has_credentials).into();
+    let predicate = HEADERS.map(has_credentials).into();
     let either = Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) };
     let skip = MatcherExtension { name: "skip".to_owned(), typed_config: Some(any(&SkipFilter {})) };
     let neither = FieldMatcher {
@@ -84,7 +115,7 @@ fn skip_without_credentials() -> Matcher {
 fn has_credentials(header: &str) -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: header.to_owned() };
     let regex = RegexMatcher {
-        regex: CREDENTIALS.to_owned(),
+        regex: format!(r"{SCHEME}\C*"),
         engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})),
     };
     let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };

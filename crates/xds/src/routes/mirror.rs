@@ -2,10 +2,11 @@
 
 use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
-use portcullis_model::Mirror;
+use portcullis_model::{Mirror, UpstreamProtocol};
 
 use super::Site;
 use super::split::fraction;
+use crate::listeners::connection_auth;
 
 const MILLION: u64 = 1_000_000;
 
@@ -13,11 +14,13 @@ pub(super) fn policy(mirror: &Mirror, site: &Site<'_>) -> RequestMirrorPolicy {
     let share = mirror.share;
     let millionths = u64::from(share.numerator) * MILLION / u64::from(share.denominator.max(1));
     let numerator = u32::try_from(millionths.min(MILLION)).unwrap_or_default();
+    let may_be_http1 = mirror.cluster.protocol == UpstreamProtocol::Http1;
     RequestMirrorPolicy {
         cluster: site.cluster(&mirror.cluster),
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
         // The copy has the Host that the request has.
         disable_shadow_host_suffix_append: true,
+        request_headers_mutations: if may_be_http1 { connection_auth::redactions() } else { Vec::new() },
         ..RequestMirrorPolicy::default()
     }
 }

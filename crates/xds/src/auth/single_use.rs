@@ -1,0 +1,61 @@
+//! Check requests with NTLM or Negotiate credentials, which authenticate the connection to the service (RFC 4559 §6), each use
+//! a connection of their own.
+//!
+//! Envoy's check requests ignore the filter state that keys the pools of backends. `Connection: close` would rely on the
+//! service, and is malformed where ALPN chooses HTTP/2. So there are two `ext_authz` filters, of which dynamic metadata enables
+//! exactly one: the second leads to a cluster that closes each connection after one request.
+
+use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthz;
+use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::Config;
+use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::config::{KeyValuePair, Rule};
+use envoy_types::pb::envoy::r#type::matcher::v3::metadata_matcher::{PathSegment, path_segment::Segment};
+use envoy_types::pb::envoy::r#type::matcher::v3::value_matcher::MatchPattern;
+use envoy_types::pb::envoy::r#type::matcher::v3::{MetadataMatcher, RegexMatchAndSubstitute, ValueMatcher};
+use portcullis_model::{AuthProtocol, ExternalAuth, UpstreamProtocol};
+
+use super::Step;
+use crate::listeners::connection_auth::{HEADERS, SCHEME};
+use crate::values::{any, regex};
+
+const NAMESPACE: &str = "portcullis.connection_auth";
+const KEY: &str = "scheme";
+
+/// Whether the service may be reached over HTTP/1. HTTP/2 has no authentication of connections.
+pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
+    auth.protocol != AuthProtocol::Grpc && auth.cluster.protocol == UpstreamProtocol::Http1
+}
+
+/// The filter that notes the scheme of such credentials, and never the token. It has to precede those that move headers.
+pub(super) fn detection() -> Step {
+    // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
+    let scheme = RegexMatchAndSubstitute {
+        pattern: Some(regex(format!(r"^(?:{SCHEME})?\C*"))),
+        substitution: r"\1".to_owned(),
+    };
+    let noted = KeyValuePair {
+        metadata_namespace: NAMESPACE.to_owned(),
+        key: KEY.to_owned(),
+        regex_value_rewrite: Some(scheme),
+        ..KeyValuePair::default()
+    };
+    let rule = |header: &str| Rule {
+        header: header.to_owned(),
+        on_header_present: Some(noted.clone()),
+        ..Rule::default()
+    };
+    let on = Config { request_rules: HEADERS.map(rule).into(), ..Config::default() };
+    Step { config: any(&Config::default()), on: any(&on), off: None }
+}
+
+/// Limits two filters to the requests without such credentials and to those with them.
+pub(super) fn split(pooled: ExtAuthz, single_use: ExtAuthz) -> [ExtAuthz; 2] {
+    [(pooled, true), (single_use, false)].map(|(filter, invert)| {
+        let detected = MetadataMatcher {
+            filter: NAMESPACE.to_owned(),
+            path: vec![PathSegment { segment: Some(Segment::Key(KEY.to_owned())) }],
+            value: Some(ValueMatcher { match_pattern: Some(MatchPattern::PresentMatch(true)) }),
+            invert,
+        };
+        ExtAuthz { filter_enabled_metadata: Some(detected), ..filter }
+    })
+}
