@@ -62,6 +62,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
                 "PC0301 EnvoyProxy envoy-gateway-system/json-access-logging does not exist",
                 "PC0304 ",
                 "PC0356 ",
+                "PC0405 ",
             ],
         )
     },

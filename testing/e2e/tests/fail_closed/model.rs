@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_model::{Action, ClientMode, HeaderName, HeaderValue, Model, Rule, TlsVersion};
+use portcullis_model::{Action, ClientMode, HeaderName, HeaderValue, Listener, Model, Rule, TlsVersion};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_routing::{PortTable, Request, Scheme};
 use portcullis_store::{Change, Report, Store};
@@ -38,7 +38,7 @@ impl Resolution {
 
     /// Whether the request reaches a backend without passing a protection.
     pub(crate) fn reaches(&self, probe: &Probe) -> bool {
-        self.rule(probe).is_some_and(|rule| self.forwards(&rule, probe))
+        self.rule(probe).is_some_and(|(listener, rule)| self.forwards(&listener, &rule, probe))
     }
 
     /// Whether something listens at the request's port.
@@ -46,7 +46,7 @@ impl Resolution {
         self.model.ports.keys().any(|address| address.port == probe.port)
     }
 
-    fn rule(&self, probe: &Probe) -> Option<Arc<Rule>> {
+    fn rule(&self, probe: &Probe) -> Option<(Arc<Listener>, Arc<Rule>)> {
         let (_, port) = self.model.ports.iter().find(|(address, _)| address.port == probe.port)?;
         let table = PortTable::build(port, |_, _, _| ());
         let table =
@@ -61,15 +61,18 @@ impl Resolution {
         }
         let headers: &[_] = &[(HeaderName::new("x-team")?, HeaderValue::new(b"a")?)];
         let matched = table.lookup(&Request::new(probe.host, probe.path, "", "GET", headers))?;
-        Some(Arc::clone(matched.entry().rule()))
+        Some((Arc::clone(listener), Arc::clone(matched.entry().rule())))
     }
 
-    fn forwards(&self, rule: &Rule, probe: &Probe) -> bool {
+    fn forwards(&self, listener: &Listener, rule: &Rule, probe: &Probe) -> bool {
         let Action::Forward(forward) = &rule.action else { return false };
         let mut clusters =
             forward.backends.iter().filter_map(|backend| self.model.clusters.get(backend.cluster()?));
         let is_unprotected = clusters.any(|cluster| match &cluster.tls {
-            Some(tls) => probe.needs_backend_floor && tls.options.min_version == TlsVersion::V1_2,
+            Some(tls) => {
+                let floor = tls.with_defaults(listener.backend_tls.as_deref()).options.min_version;
+                probe.needs_backend_floor && floor == TlsVersion::V1_2
+            }
             None => true,
         });
         is_unprotected && rule.auths().next().is_none()
