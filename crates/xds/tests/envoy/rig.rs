@@ -58,10 +58,13 @@ impl Rig {
         let mut before = Vec::new();
         loop {
             match self.event().await {
-                Event::Settled { generation, .. } if generation == awaited => return before,
+                Event::Settled { generation, .. } if generation == awaited => break,
                 event => before.push(event),
             }
         }
+        // Envoy acknowledges its first configuration before its workers listen.
+        timeout(PATIENCE, self.envoy.ready()).await.expect("Envoy gets ready").unwrap();
+        before
     }
 }
 
