@@ -24,6 +24,7 @@ mod structure;
 
 use serde_json::{Map, Value};
 
+use self::protections::Role;
 use crate::{
     cel::node::Node,
     diagnostic::{Capped, Diagnostic},
@@ -88,7 +89,7 @@ fn admit_with(status: Status, value: Value) -> Admitted {
     metadata::normalise(kind, &mut fields, &mut findings);
     let key = key_of(kind, &fields);
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
-    findings.in_protecting_policy = kind.can_protect();
+    findings.role = Role::of(kind, &fields);
     let object = match (served(kind, identity.version), policies::served(kind)) {
         (Some(served), _) => admit_ours(kind, served, status, fields, &mut findings),
         (None, Some(served)) => policies::admit(served, status, fields, &mut findings),
@@ -195,8 +196,8 @@ struct Findings {
     path: FieldPath,
     /// Whether something was found that keeps the CEL rules from running.
     block_cel: bool,
-    /// Whether the object is a policy that protects its targets, so that no unknown field is harmless.
-    in_protecting_policy: bool,
+    /// Decides which unknown fields are errors.
+    role: Role,
 }
 
 impl Default for Findings {
@@ -205,7 +206,7 @@ impl Default for Findings {
             found: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
             path: FieldPath::ROOT,
             block_cel: false,
-            in_protecting_policy: false,
+            role: Role::default(),
         }
     }
 }

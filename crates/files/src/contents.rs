@@ -10,7 +10,7 @@ use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
 use crate::positions::{Layouts, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
-use crate::yaml::{self, Content, Fault, Node, Place, Scalar};
+use crate::yaml::{self, Content, Damaged, Fault, Node, Place, Scalar};
 use crate::{encoding, invisible};
 pub(crate) use mention::Mention;
 use portcullis_api::diagnostic::{Capped, grouped};
@@ -59,7 +59,7 @@ pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8], namespace: Option<&str>) -
     let mut documents = Documents::new(file, namespace);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
-        Err(faults) => faults.into_iter().for_each(|fault| documents.fault(fault)),
+        Err(damaged) => documents.damaged(damaged),
     });
     let (diagnostics, mut faults) = (documents.diagnostics.into_vec(), documents.faults.into_vec());
     let unusable = |diagnostics: Vec<Diagnostic>| {
@@ -131,6 +131,21 @@ impl<'a> Documents<'a> {
 
     fn fault(&mut self, fault: Fault) {
         self.faults.push(diagnostic(self.file, fault));
+    }
+
+    /// Takes a document that makes its file unusable. If it is a protecting policy, its targets are kept.
+    fn damaged(&mut self, Damaged { faults, rest }: Damaged) {
+        faults.into_iter().for_each(|fault| self.fault(fault));
+        let Some(node) = rest.filter(|_| self.rejected_nodes <= MAX_REJECTED_NODES) else { return };
+        let kind = node.get("kind").and_then(Node::as_str);
+        if !Kind::ALL.iter().any(|known| known.can_protect() && Some(known.as_str()) == kind) {
+            return;
+        }
+        let Admitted { key, diagnostics, .. } = admit(in_namespace(node.to_json(), self.namespace));
+        let source = self.layouts.source(self.file, &node);
+        self.count_rejected(node.count(), node.place);
+        self.policies
+            .extend(Mention::rejected(key, &diagnostics, &node, &source).pop().map(|one| (one, node)));
     }
 
     fn report(&mut self, diagnostic: Diagnostic, node: &Node) {

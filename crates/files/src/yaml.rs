@@ -73,7 +73,21 @@ impl Fault {
 }
 
 /// A document: its value, or all that is wrong with it. Empty documents do not appear.
-pub(crate) type Document = Result<Node, Vec<Fault>>;
+pub(crate) type Document = Result<Node, Damaged>;
+
+/// A document that is not valid YAML, or is past a limit.
+#[derive(Debug)]
+pub(crate) struct Damaged {
+    pub(crate) faults: Vec<Fault>,
+    /// Its value without what is wrong, if it could be read to its end.
+    pub(crate) rest: Option<Node>,
+}
+
+impl From<Fault> for Damaged {
+    fn from(fault: Fault) -> Self {
+        Self { faults: vec![fault], rest: None }
+    }
+}
 
 /// A value and where it stands.
 #[derive(Clone, Debug, PartialEq)]

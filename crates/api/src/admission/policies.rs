@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
-use super::{Findings, Status, admit_ours, prune, rules};
+use super::{Findings, Status, admit_ours, protections::Role, prune, rules};
 use crate::{
     backend::TlsVersion,
     diagnostic::Diagnostic,
@@ -73,7 +73,7 @@ pub(super) fn admit(
     fields: Map<String, Value>,
     findings: &mut Findings,
 ) -> Option<Object> {
-    findings.in_protecting_policy = protects(served, &fields);
+    findings.role = if protects(served, &fields) { Role::ProtectingPolicy } else { Role::Other };
     let object = admit_ours(served.kind, served, status, fields, findings);
     if let Some(spec) = object.as_ref().and_then(Object::policy)
         && spec.references().next().is_none()
@@ -82,7 +82,7 @@ pub(super) fn admit(
         let message = format!("one of {} is required", TARGETS.join(", "));
         findings.push(Diagnostic::new(&rules::REQUIRED_TOGETHER, FieldPath::of("spec"), message));
     }
-    if findings.in_protecting_policy {
+    if findings.role == Role::ProtectingPolicy {
         return object;
     }
     let as_warning = |found: Diagnostic| match found.is_error() {

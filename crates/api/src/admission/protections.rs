@@ -1,27 +1,57 @@
 //! Which unknown fields could hide a protection. An API server prunes them; here they make their object invalid, or
 //! a typo would serve traffic unprotected.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::{
     field_path::{FieldPath, Step},
+    kind::Kind,
     spelling::nearest_within,
 };
 
 /// Fields in which everything belongs to a protection.
 const BLOCKS: [&str; 3] = ["filters", "tls", "backendTLS"];
 /// Fields that hold a protection, or lead to the parameters that hold one.
-const FIELDS: [&str; 9] = [
+const FIELDS: [&str; 10] = [
     "filters",
     "tls",
     "backendTLS",
     "externalAuth",
     "extensionRef",
     "clientValidation",
+    "minVersion",
     "frontend",
     "parametersRef",
     "infrastructure",
 ];
+
+/// The filters that protect a rule.
+const PROTECTING_FILTERS: [&str; 2] = ["externalAuth", "extensionRef"];
+/// Fields that say which requests a route takes.
+const ROUTE_SCOPE: [&str; 3] = ["parentRefs", "hostnames", "matches"];
+
+/// What an object is to the traffic that it covers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Role {
+    #[default]
+    Other,
+    /// A policy that protects its targets: no unknown field of its spec is harmless.
+    ProtectingPolicy,
+    /// A route with a protecting filter: requests that it loses to a typo go to a broader route.
+    ProtectedRoute,
+}
+
+impl Role {
+    pub(super) fn of(kind: Kind, object: &Map<String, Value>) -> Self {
+        if kind.can_protect() {
+            Self::ProtectingPolicy
+        } else if kind.is_route() && object.get("spec").is_some_and(|spec| holds(spec, &PROTECTING_FILTERS)) {
+            Self::ProtectedRoute
+        } else {
+            Self::Other
+        }
+    }
+}
 
 /// An unknown field.
 pub(super) struct UnknownField<'a> {
@@ -34,29 +64,33 @@ pub(super) struct UnknownField<'a> {
 }
 
 impl UnknownField<'_> {
-    /// Whether it is inside a protection, is a misspelt or misplaced one, or holds one.
-    pub(super) fn could_hide_protection(&self, in_protecting_policy: bool) -> bool {
+    /// Whether it is inside a protection, is a misspelt or misplaced one, holds one, or is a misspelt part of what one
+    /// covers.
+    pub(super) fn could_hide_protection(&self, role: Role) -> bool {
         let is = |step: &Step, names: &[&str]| matches!(step, Step::Field(name) if names.contains(&&**name));
         let steps = self.parent.steps();
         if steps.first().is_some_and(|first| !is(first, &["spec"])) {
             return false;
         }
         let is_inside =
-            in_protecting_policy && !steps.is_empty() || steps.iter().any(|step| is(step, &BLOCKS));
+            role == Role::ProtectingPolicy && !steps.is_empty() || steps.iter().any(|step| is(step, &BLOCKS));
         let is_near = match self.meant {
             Some(meant) => FIELDS.contains(&meant),
             None => nearest_within(1, self.name, FIELDS.into_iter()).is_some(),
         };
-        is_inside || is_near || holds_protection(self.value)
+        let is_scope =
+            |meant| ROUTE_SCOPE.contains(&meant) || steps.iter().any(|step| is(step, &ROUTE_SCOPE));
+        let changes_scope = role == Role::ProtectedRoute && self.meant.is_some_and(is_scope);
+        is_inside || is_near || changes_scope || holds(self.value, &FIELDS)
     }
 }
 
-fn holds_protection(value: &Value) -> bool {
+fn holds(value: &Value, names: &[&str]) -> bool {
     match value {
         Value::Object(fields) => {
-            fields.iter().any(|(name, value)| FIELDS.contains(&name.as_str()) || holds_protection(value))
+            fields.iter().any(|(name, value)| names.contains(&name.as_str()) || holds(value, names))
         }
-        Value::Array(items) => items.iter().any(holds_protection),
+        Value::Array(items) => items.iter().any(|item| holds(item, names)),
         _ => false,
     }
 }
@@ -84,7 +118,20 @@ mod tests {
             (kind, json!({"targetRefs": [target], field: value}))
         };
         let cors = json!({"type": "CORS", "cors": {}, "note": 1});
+        let auth = json!([{"type": "ExtensionRef", "extensionRef": {"group": "a.test", "kind": "Auth", "name": "a"}}]);
+        let protected = |field: &str, value: Value| {
+            (Kind::HttpRoute, json!({field: value, "rules": [{"filters": auth}]}))
+        };
         for ((kind, spec), expected) in [
+            (protected("parentRef", json!([])), "PC0254 spec.parentRef"),
+            (protected("hostname", json!("a.test")), "PC0254 spec.hostname"),
+            (protected("colour", json!("red")), "PC0204 spec.colour"),
+            (
+                rule(json!({"filters": auth, "matches": [{"path": {"typ": "Exact"}}]})),
+                "PC0254 spec.rules[0].matches[0].path.typ",
+            ),
+            (rule(json!({"filters": auth, "timeout": {}})), "PC0204 spec.rules[0].timeout"),
+            (policy(Kind::ClientTrafficPolicy, "minVersion", json!("1.3")), "PC0254 spec.minVersion"),
             (rule(json!({"filter": []})), "PC0254 spec.rules[0].filter"),
             (rule(json!({"filters": [cors]})), "PC0254 spec.rules[0].filters[0].note"),
             (rule(json!({"externalAuth": {}})), "PC0254 spec.rules[0].externalAuth"),

@@ -76,7 +76,7 @@ pub(super) fn remove_unknown(
         let value = values.remove(&name).unwrap_or_default();
         let meant = nearest(&name, names.iter().copied());
         let field = UnknownField { parent: &findings.path, name: &name, meant, value: &value };
-        let is_error = field.could_hide_protection(findings.in_protecting_policy);
+        let is_error = field.could_hide_protection(findings.role);
         report(if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD }, &name, meant, findings);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::budget::{Budget, Size};
 use super::scalar::{self, Resolved, Tag};
-use super::{Content, Document, Fault, Node, Place, mapping};
+use super::{Content, Damaged, Document, Fault, Node, Place, mapping};
 use crate::limits::{EMPTY_MAPPING_NODES, MAX_DEPTH, MAX_DOCUMENT_NODES, MAX_OBJECT_NODES};
 use crate::rules::TOO_LARGE;
 use granit_parser::{Event, Marker, Options, Parser, ScalarStyle, ScanError, Span, StrInput};
@@ -27,7 +27,7 @@ pub(super) fn parse(text: &str, start: Place, budget: &mut Budget, take: &mut dy
             Ok(document) => take(document),
             Err(Stop(fault)) => {
                 let is_past_limit = fault.rule == &TOO_LARGE || budget.is_exhausted();
-                take(Err(vec![fault]));
+                take(Err(fault.into()));
                 if is_past_limit {
                     break;
                 }
@@ -35,7 +35,7 @@ pub(super) fn parse(text: &str, start: Place, budget: &mut Budget, take: &mut dy
                     Ok(true) => {}
                     Ok(false) => break,
                     Err(error) => {
-                        take(Err(vec![syntax_error(&error, start).0]));
+                        take(Err(syntax_error(&error, start).0.into()));
                         break;
                     }
                 }
@@ -118,7 +118,12 @@ impl<'b> Composer<'b> {
         while let Some(event) = parser.next_event() {
             let (event, span) = event.map_err(|error| syntax_error(&error, self.start))?;
             if let Some(root) = self.event(event, span)? {
-                return Ok(if self.faults.is_empty() { Ok(root) } else { Err(self.faults) });
+                let faults = self.faults;
+                return Ok(if faults.is_empty() {
+                    Ok(root)
+                } else {
+                    Err(Damaged { faults, rest: Some(root) })
+                });
             }
         }
         Err(Stop(Fault::new(self.start, "the document has no end")))

@@ -8,8 +8,8 @@ use proptest::prelude::*;
 fn read(text: &str) -> Vec<String> {
     let documents = documents(text).into_iter().map(|document| match document {
         Ok(node) => node.to_json().to_string(),
-        Err(faults) => {
-            let faults = faults.iter().map(|f| format!("{}: {}", f.place, f.message));
+        Err(damaged) => {
+            let faults = damaged.faults.iter().map(|f| format!("{}: {}", f.place, f.message));
             faults.collect::<Vec<_>>().join("; ")
         }
     });

@@ -87,8 +87,8 @@ fn verdict(kind: Kind, newest: &Version<'_>, protection: Option<Protection>, tar
     let (field, consequence) = match protection {
         None => {
             let fields: Vec<&str> = newest.spec.settings.keys().map(String::as_str).collect();
-            let fields = if fields.is_empty() { "it".to_owned() } else { fields.join(", ") };
-            let message = format!("{kind} is not supported yet, so this has no effect on {names}: {fields}");
+            let fields = if fields.is_empty() { String::new() } else { format!(": {}", fields.join(", ")) };
+            let message = format!("{kind} is not supported yet, so this has no effect on {names}{fields}");
             return Finding::new(&POLICY_NO_EFFECT, FieldPath::of("spec"), message);
         }
         Some(Protection::Everything) => ("spec", format!("all traffic of {names} is refused")),

@@ -113,6 +113,9 @@ impl Corruption {
         let is_lost = matches!(self.mistake, Mistake::MissingField | Mistake::Garbage);
         match self.mistake {
             Mistake::BadValue if self.is_regex => None,
+            Mistake::MisspeltField if self.kind.ends_with("Route") && self.pointer.starts_with("/spec") => {
+                None
+            }
             Mistake::MissingField if resolution.is_admitted => Some("valid without the protection"),
             Mistake::Garbage if self.pointer == "/kind" && !resolution.is_clean => {
                 Some("reported as another kind")

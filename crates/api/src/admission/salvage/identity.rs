@@ -38,7 +38,12 @@ fn meant_kind(written: &Value) -> Option<Kind> {
     let text = |name| written.get(name).and_then(Value::as_str);
     let mut kinds = Kind::ALL.iter().copied();
     if let Some(name) = text("kind") {
-        let name = nearest_within(2, name, Kind::ALL.iter().map(|kind| kind.as_str()))?;
+        let singular = name.strip_suffix("ies").map(|stem| format!("{stem}y"));
+        let name = nearest_within(
+            2,
+            singular.as_deref().unwrap_or(name),
+            Kind::ALL.iter().map(|kind| kind.as_str()),
+        )?;
         return kinds.find(|kind| kind.as_str() == name);
     }
     let spec = written.get("spec")?.as_object()?;

@@ -76,6 +76,7 @@ fn a_document_without_a_valid_key_gets_one_of_the_kind_that_was_meant() {
         (json!(gateway_api), json!(null), "a", &routing, Some("HTTPRoute/default/a")),
         (json!(null), json!("SecurityPolicy"), "a", &json!({}), Some("SecurityPolicy/default/a")),
         (json!(envoy), json!(null), "a", &json!({"jwt": {}}), Some("SecurityPolicy/default/a")),
+        (json!(envoy), json!("SecurityPolicies"), "a", &json!({}), Some("SecurityPolicy/default/a")),
         (json!(null), json!("Secret"), "a", &json!({}), None),
     ] {
         let written =
