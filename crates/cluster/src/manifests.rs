@@ -52,8 +52,8 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     let mut needed = Permissions::new();
     for kind in Kind::ALL.iter().copied() {
         permit(&mut needed, kind.group(), kind.plural(), &["list", "watch"]);
-        if kind != Kind::ReferenceGrant {
-            // Of grants none is asked for by name: those of a namespace are read together.
+        if kind != Kind::ReferenceGrant && !kind.is_envoy_gateway_policy() {
+            // None of these is read by name: those of a namespace are read together.
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
         let is_judged = kind.is_route()

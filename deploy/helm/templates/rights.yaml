@@ -22,15 +22,16 @@ rules:
     resources: [referencegrants]
     verbs: [list, watch]
   - apiGroups: [gateway.envoyproxy.io]
+    resources: [backends, envoyproxies]
+    verbs: [get, list, watch]
+  - apiGroups: [gateway.envoyproxy.io]
     resources:
-      - backends
       - backendtrafficpolicies
       - clienttrafficpolicies
       - envoyextensionpolicies
       - envoypatchpolicies
-      - envoyproxies
       - securitypolicies
-    verbs: [get, list, watch]
+    verbs: [list, watch]
   # Of Secrets and ConfigMaps only those are read that something refers to; of the others, that they have changed.
   - apiGroups: [""]
     resources: [configmaps, namespaces, secrets, services]
