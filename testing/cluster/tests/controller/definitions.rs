@@ -132,7 +132,7 @@ async fn refers(stage: &Stage, verdict: &str) {
     stage.when("HTTPRoute", SITE, "abroad", &format!("ResolvedRefs={verdict}"), is_so).await;
 }
 
-/// Waits until the route that is refused says so on itself; nothing of it is served then.
+/// Waits until the route that is refused says so on itself; it keeps its hostname, which responds with 500.
 async fn is_refused(stage: &Stage, address: &str) {
     let refused =
         |status: &Value| our_parent(status).and_then(|parent| verdict(parent, "Accepted")) == Some("False");
@@ -140,8 +140,10 @@ async fn is_refused(stage: &Stage, address: &str) {
     let accepted = condition(our_parent(status(&route)).unwrap(), "Accepted").unwrap();
     let message = accepted["message"].as_str().unwrap();
     assert!(message.contains("spec.rules[0].filters[0].responseHeaderModifier.set[0].value"), "{message}");
-    let answered = get(address, "smuggler.example", "/").await.unwrap().0;
-    assert_eq!(answered, 404);
+    eventually("the refused route responds with 500", async || {
+        get(address, "smuggler.example", "/").await.ok().filter(|(status, _)| *status == 500)
+    })
+    .await;
 }
 
 const ABROAD: &str = "apiVersion: v1

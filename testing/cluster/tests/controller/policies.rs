@@ -10,7 +10,7 @@ use crate::{
     client::get,
     pods_of_fleets::{gateway, proxy},
     site::{BYSTANDER, SITE, route, service},
-    stage::{Stage, condition, eventually, our_parent},
+    stage::{Stage, condition, eventually},
 };
 
 /// The kinds and their plurals.
@@ -73,8 +73,7 @@ async fn policies_close_their_targets(stage: &Stage, address: &str) {
         };
         stage.when(kind, SITE, name, says, is_said).await;
     }
-    let is_closed =
-        |status: &Value| our_parent(status).is_some_and(|parent| condition(parent, NOT_APPLIED).is_some());
+    let is_closed = |status: &Value| condition(&status["parents"][0], NOT_APPLIED).is_some();
     stage.when("HTTPRoute", SITE, "admin", "closed", is_closed).await;
     responds("admin.example", 500).await;
     responds(BYSTANDER, 200).await;
