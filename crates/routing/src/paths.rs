@@ -188,8 +188,12 @@ fn depth(prefix: &str) -> usize {
 /// Where the first 0, 1, … elements of a path end, as far as the deepest prefix reaches.
 fn element_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
-    let mut ends = SmallVec::from_iter([0]);
-    ends.extend(slashes.map(|(at, _)| at).take(deepest));
+    // Not `extend`: where it is not inlined, it costs half of a lookup.
+    let mut ends = SmallVec::new();
+    ends.push(0);
+    for (at, _) in slashes.take(deepest) {
+        ends.push(at);
+    }
     if ends.len() <= deepest {
         ends.push(path.len());
     }
