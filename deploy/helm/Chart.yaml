@@ -5,6 +5,5 @@ type: application
 version: 0.1.0
 appVersion: 0.1.0
 kubeVersion: ">=1.31.0-0"
-home: https://portcullis.dev
 annotations:
   artifacthub.io/license: Apache-2.0

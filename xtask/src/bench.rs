@@ -1,7 +1,7 @@
 //! `cargo xtask bench`: the proxy beside its peers, in one run on one machine; the controller in a cluster.
 //!
 //! Read in this order: [`scenarios`] (what is measured, as data of the types in [`case`]), [`runner`] (who has a turn when),
-//! [`trial`] (what a turn is), [`outcome`] (what comes of it), [`page`] (how that is shown). `docs/benchmarks.md` has the
+//! [`trial`] (what a turn is), [`outcome`] (what comes of it), [`page`] (how that is shown). `docs/internals/benchmarks.md` has the
 //! method. [`cluster`] and [`fleet`] have no peers and stand apart.
 
 mod case;

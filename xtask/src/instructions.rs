@@ -29,7 +29,7 @@ const SCENARIOS: [(&str, &[u64], &[u64]); 5] = [
 /// What to do with the counts.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// Makes them those that later ones are compared with, and writes docs/instructions.md.
+    /// Makes them those that later ones are compared with, and writes docs/internals/instructions.md.
     #[arg(long)]
     record: bool,
 }

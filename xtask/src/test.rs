@@ -63,7 +63,15 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     })
 }
 
-/// Writes docs/diagnostics.md and docs/limits.md anew.
+/// Writes docs/reference/diagnostics.md and docs/reference/limits.md anew.
 pub(crate) fn write_docs() -> Result<(), Failure> {
-    process::run(&mut process::cargo(&["run", "--quiet", "--package", "portcullis", "--", "docs", "docs"]))
+    process::run(&mut process::cargo(&[
+        "run",
+        "--quiet",
+        "--package",
+        "portcullis",
+        "--",
+        "docs",
+        "docs/reference",
+    ]))
 }

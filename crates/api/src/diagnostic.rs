@@ -37,7 +37,7 @@ impl fmt::Display for Severity {
 }
 
 /// What a finding is called everywhere: one row of a table that conditions, `check`, logs and
-/// `docs/diagnostics.md` are rendered from.
+/// `docs/reference/diagnostics.md` are rendered from.
 ///
 /// Codes are stable: `PC01xx` files and YAML, `PC02xx` admission, `PC03xx` Gateways and listeners,
 /// `PC04xx` routes, `PC05xx` backends and grants, `PC06xx` TLS, `PC07xx` lint, `PC08xx` engines.

@@ -40,7 +40,7 @@ pub(crate) enum Merge {
     /// Nothing differs.
     Unchanged,
     /// A condition of ours was judged on a newer generation than ours: our copy is stale, and a newer one is on its
-    /// way (`docs/semantics.md` §4).
+    /// way (`docs/reference/semantics.md` §4).
     Stale,
     /// This is the status to write.
     Write(Value),

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     fn written(name: &str) -> String {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
         std::fs::read_to_string(folder.join(name)).unwrap_or_default()
     }
 
@@ -63,7 +63,7 @@ mod tests {
     fn the_generated_pages_are_up_to_date() {
         for (name, text) in pages() {
             let written = written(name);
-            assert!(written == text, "docs/{name} is out of date: run `cargo xtask docs`");
+            assert!(written == text, "docs/reference/{name} is out of date: run `cargo xtask docs`");
         }
     }
 }

@@ -11,7 +11,7 @@ const PREFIX: usize = 5;
 /// The statuses of HTTP and of gRPC with which a gRPC call is answered that any other request would get this status
 /// for, an error.
 ///
-/// Source: docs/semantics.md; beside that "HTTP to gRPC Status Code Mapping" of gRPC. 421 stays, for it is about the
+/// Source: docs/reference/semantics.md; beside that "HTTP to gRPC Status Code Mapping" of gRPC. 421 stays, for it is about the
 /// connection: a client that knows it tries again on another one.
 #[must_use]
 pub const fn grpc_answer(status: u16) -> (u16, u8) {

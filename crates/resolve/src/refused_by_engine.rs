@@ -8,7 +8,7 @@ use crate::view::View;
 
 /// What the engine refused, in its own words; a finding for each of them.
 ///
-/// Source: `docs/semantics.md`, on what an Envoy refuses: the object it came from says so.
+/// Source: `docs/reference/semantics.md`, on what an Envoy refuses: the object it came from says so.
 pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     let path = FieldPath::of("spec");
     let words = view.engine_refused(object).iter();

@@ -206,7 +206,7 @@ fn quic_go(world: &World) -> Option<Command> {
     })
 }
 
-/// Envoy gives a WebSocket over HTTP/1.1 no key of its own (docs/envoy.md).
+/// Envoy gives a WebSocket over HTTP/1.1 no key of its own (docs/tasks/envoy.md).
 const WEBSOCKET_KEY: [&str; 2] = ["--websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="];
 
 const QUIC_GO: [&str; 7] = ["get", "head", "body", "many at once", "websocket", "cancelled", "migration"];
@@ -222,7 +222,7 @@ fn quic_go_is_served() {
 fn quic_go_is_served_by_envoy() {
     let Some(world) = World::with_envoy() else { return };
     let Some(mut client) = quic_go(&world) else { return };
-    // Envoy does not answer what comes to see whether another port would do (docs/envoy.md).
+    // Envoy does not answer what comes to see whether another port would do (docs/tasks/envoy.md).
     assert_eq!(steps(client.args(WEBSOCKET_KEY).arg("--stays")), QUIC_GO[..6]);
 }
 

@@ -67,7 +67,7 @@ fn every_example_answers_as_its_head_says() {
     }
 }
 
-/// What Envoy draws by lot (shares) or says in words of its own (gRPC); docs/envoy.md says so.
+/// What Envoy draws by lot (shares) or says in words of its own (gRPC); docs/tasks/envoy.md says so.
 const NOT_AT_ENVOY: [&str; 2] = ["canary.yaml", "grpc.yaml"];
 
 /// One meaning: whoever serves, the answers are the same.
@@ -108,7 +108,8 @@ fn check_finds_no_error_in_any_example() {
 /// The pages that a reader may begin at.
 fn pages() -> Vec<PathBuf> {
     let of = |folder: PathBuf| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let mut pages: Vec<PathBuf> = of(program::root()).chain(of(program::root().join("docs"))).collect();
+    let folders = ["", "deploy", "docs", "docs/start", "docs/tasks", "docs/reference", "docs/internals"];
+    let mut pages: Vec<PathBuf> = folders.iter().flat_map(|name| of(program::root().join(name))).collect();
     pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     pages
 }

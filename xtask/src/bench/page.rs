@@ -1,4 +1,4 @@
-//! Outcomes as Markdown: piece by piece for the terminal, whole for `docs/performance.md`.
+//! Outcomes as Markdown: piece by piece for the terminal, whole for `docs/internals/performance.md`.
 
 use std::collections::BTreeMap;
 

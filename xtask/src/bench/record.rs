@@ -10,7 +10,7 @@ use super::{page, scenarios};
 use crate::process::{self, Failure};
 
 const RESULTS: &str = "results.json";
-const PAGE: &str = "docs/performance.md";
+const PAGE: &str = "docs/internals/performance.md";
 
 /// Records an outcome in the place of its scenario's last.
 pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
@@ -19,7 +19,7 @@ pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
     write_page()
 }
 
-/// Writes `docs/performance.md` from what is recorded.
+/// Writes `docs/internals/performance.md` from what is recorded.
 pub(crate) fn write_page() -> Result<(), Failure> {
     let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
     write(process::root().join(PAGE), page::whole(&recorded)).map(drop)

@@ -34,7 +34,7 @@ pub(super) struct Suite {
     /// Write the outcomes to this file as JSON.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Replace these scenarios in testing/bench/results.json, and write docs/performance.md from it.
+    /// Replace these scenarios in testing/bench/results.json, and write docs/internals/performance.md from it.
     #[arg(long, conflicts_with_all = ["quick", "case", "beside"])]
     record: bool,
     /// Take the peers' figures as the known ones of this kind of machine, which has to be quiet.

@@ -1,4 +1,4 @@
-//! docs/instructions.md.
+//! docs/internals/instructions.md.
 
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use super::{Counts, page};
 use crate::process::{self, Failure};
 
 const RECORD: &str = "testing/instructions/recorded.json";
-const PAGE: &str = "docs/instructions.md";
+const PAGE: &str = "docs/internals/instructions.md";
 
 pub(super) struct Record {
     /// What [`setting`] was.

@@ -40,7 +40,7 @@ pub(super) fn judge(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Fa
     if faults.is_empty() {
         return Ok(());
     }
-    Err(Failure::Other(format!("{}\ndocs/instructions.md says what to do", faults.join("\n"))))
+    Err(Failure::Other(format!("{}\ndocs/internals/instructions.md says what to do", faults.join("\n"))))
 }
 
 #[cfg(test)]

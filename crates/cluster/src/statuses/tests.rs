@@ -1,4 +1,4 @@
-//! Rules of status writing (`docs/semantics.md` §4), case by case.
+//! Rules of status writing (`docs/reference/semantics.md` §4), case by case.
 
 use portcullis_api::Kind;
 use serde_json::{Value, json};

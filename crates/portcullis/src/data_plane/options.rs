@@ -57,7 +57,7 @@ pub(crate) struct DataPlaneOptions {
     /// After that: how long open requests may last (default: 60s, or what an EnvoyProxy says)
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     drain_timeout: Option<Duration>,
-    /// Set a limit or timeout, such as head-timeout=5s (may be repeated); docs/limits.md lists them
+    /// Set a limit or timeout, such as head-timeout=5s (may be repeated); docs/reference/limits.md lists them
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
 }
@@ -207,7 +207,7 @@ fn unusable(setting: &str, error: &LimitError) -> Failure {
     let LimitError::Unknown(name) = error else { return failure };
     match nearest(name, Limits::table().iter().map(|limit| limit.name)) {
         Some(meant) => failure.hint(format!("did you mean {meant}?")),
-        None => failure.hint("docs/limits.md lists the limits"),
+        None => failure.hint("docs/reference/limits.md lists the limits"),
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) fn page() -> String {
 fn paths() -> String {
     format!(
         "\n## Paths\n\nOn a listener with a protected rule, a path with more than {MAX_PATH_VARIANTS} \
-         [variants](external-auth.md#ambiguous-paths) gets 400. This is fixed.\n"
+         [variants](../tasks/external-auth.md#ambiguous-paths) gets 400. This is fixed.\n"
     )
 }
 
@@ -55,7 +55,7 @@ fn output() -> String {
 fn envoy() -> String {
     format!(
         "\n## With Envoy\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
-         | {} | Matches that one listener repeats for [regular expressions that need a list](envoy.md#size-of-the-configuration). \
+         | {} | Matches that one listener repeats for [regular expressions that need a list](../tasks/envoy.md#size-of-the-configuration). \
          Past it those are answered with 500 (PC0801). |\n\
          | {} | Lines of a local Envoy that wait for one pipe, FIFO or device; more are lost, and that is logged. |\n",
         portcullis_xds::LIST_COPIES,

@@ -81,7 +81,7 @@ fn insecure_fallback_lets_everybody_in_and_vouches_for_the_valid_alone() {
     }
 }
 
-/// docs/semantics.md §10: the field is ours; a client's own is believed only of trusted addresses.
+/// docs/reference/semantics.md §10: the field is ours; a client's own is believed only of trusted addresses.
 #[test]
 fn backends_are_told_who_the_client_is() {
     let backend = Backend::named("web");

@@ -177,7 +177,7 @@ fn names_decide_instead_of_the_hostname() {
     }
 }
 
-/// docs/semantics.md: a backend with a certificate of its own needs no authority; its name is checked all the same.
+/// docs/reference/semantics.md: a backend with a certificate of its own needs no authority; its name is checked all the same.
 #[test]
 fn a_leaf_that_is_given_is_trusted() {
     let own = Authority::self_signed("b.test");

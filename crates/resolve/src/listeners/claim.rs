@@ -123,7 +123,7 @@ pub(crate) fn can_share(one: Protocol, other: Protocol) -> bool {
 mod tests {
     use super::*;
 
-    /// Every pair of protocols, with equal and with different hostnames, as docs/semantics.md §2 has them.
+    /// Every pair of protocols, with equal and with different hostnames, as docs/reference/semantics.md §2 has them.
     #[test]
     fn pairs_of_protocols() {
         use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};

@@ -1,4 +1,4 @@
-# EnvoyProxies of gateway.envoyproxy.io: docs/semantics.md 1.4, 2.3; docs/envoy-proxy.md.
+# EnvoyProxies of gateway.envoyproxy.io: docs/reference/semantics.md 1.4, 2.3; docs/reference/envoy-proxy.md.
 name: a class and a Gateway take an EnvoyProxy as their parameters, and it tells for each of them how it fares
 given:
   - {EnvoyProxy: infra/p, preserveRouteOrder: true}

@@ -1,4 +1,4 @@
-# TCPRoute.spec and TLSRoute.spec field documentation; GEP-1901, GEP-2643, GEP-2645; docs/semantics.md §2.
+# TCPRoute.spec and TLSRoute.spec field documentation; GEP-1901, GEP-2643, GEP-2645; docs/reference/semantics.md §2.
 name: of several TCPRoutes all are accepted and counted, and the model has them all, for the oldest to serve
 given:
   - {Gateway: gw, listeners: [{name: tcp, port: 9000, protocol: TCP}]}

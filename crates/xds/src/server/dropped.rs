@@ -19,7 +19,7 @@ pub(crate) struct Dropped {
 
 /// What stands in the place of a rule: the first of these that is taken.
 ///
-/// Source: `docs/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
+/// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StandIn {
     /// An error for all its matches.

@@ -3,7 +3,7 @@
 //! Envoy keeps the version that it had. That will do unless the rejected one protects more: then what it would have protected is
 //! closed.
 //!
-//! Source: `docs/semantics.md`, on failing closed.
+//! Source: `docs/reference/semantics.md`, on failing closed.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -136,7 +136,7 @@ fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection
     fs::write(folder.path().join("all.yaml"), open(&listeners) + &protected() + "---\n" + &secret).unwrap();
     let [native, _envoy] = engines(folder.path(), &envoy, &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    // Envoy resolves `..;` itself, before it matches (docs/envoy.md).
+    // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy.md).
     for (ip, dots_with_parameter) in [(NATIVE, 400), (ENVOY, 401)] {
         for (target, status) in CASES.into_iter().chain([("/x/..;/admin", dots_with_parameter)]) {
             let first = over_http1((ip, port).into(), "GET", target, "Host: a.test\r\nAuthorization: bad");

@@ -1,4 +1,4 @@
-//! What no client should send: what the native data plane refuses and Envoy answers is a list, which docs/envoy.md prints.
+//! What no client should send: what the native data plane refuses and Envoy answers is a list, which docs/tasks/envoy.md prints.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -109,7 +109,7 @@ fn what_envoy_answers_and_we_refuse_is_listed() {
         }
     }
     let list = format!("{by_envoy}\nThe other way round:\n\n{by_us}");
-    let page = program::root().join("docs/envoy.md");
+    let page = program::root().join("docs/tasks/envoy.md");
     let text = fs::read_to_string(&page).unwrap();
     let (before, rest) = text.split_once(BEGIN).expect("the list has its place");
     let (listed, after) = rest.split_once(END).expect("the list has an end");

@@ -43,7 +43,7 @@ impl Outcome {
             None if request.is_call() && seen.is_none() => as_grpc(answer.status),
             None => answer.status,
         };
-        // Envoy changes headers of its own errors as well (docs/envoy.md).
+        // Envoy changes headers of its own errors as well (docs/tasks/envoy.md).
         let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
         let is_before_rules =
             answer.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
@@ -85,7 +85,7 @@ fn as_grpc(status: u16) -> u16 {
 fn values(answer: &Answer, name: &str) -> Vec<String> {
     let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    // Envoy tells a scheme's own port where the request names one (docs/envoy.md).
+    // Envoy tells a scheme's own port where the request names one (docs/tasks/envoy.md).
     let value_of = |value: &str| canonical(value.trim());
     fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
 }

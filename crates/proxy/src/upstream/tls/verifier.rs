@@ -16,7 +16,7 @@ use crate::tls::schemes::Schemes;
 ///
 /// Source: `BackendTLSPolicyValidation` field documentation. The hostname decides unless names are given; the names
 /// decide then, and the hostname is only sent. That a leaf is trusted which is, byte for byte, one of the given
-/// certificates is ours (docs/semantics.md): a backend with a self-signed certificate needs no authority.
+/// certificates is ours (docs/reference/semantics.md): a backend with a self-signed certificate needs no authority.
 #[derive(Debug)]
 pub(super) struct Verifier {
     tls: Arc<UpstreamTls>,

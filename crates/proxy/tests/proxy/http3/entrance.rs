@@ -166,7 +166,7 @@ fn a_client_goes_with_its_authority() {
     assert!(refusal(Http3::connect(running.quic(), "a.test", config)).is_some());
 }
 
-/// docs/semantics.md: a session resumes only where it began, and nothing is taken before the handshake (0-RTT).
+/// docs/reference/semantics.md: a session resumes only where it began, and nothing is taken before the handshake (0-RTT).
 #[test]
 fn sessions_resume_where_they_began_and_carry_no_early_data() {
     let backend = Backend::named("web");

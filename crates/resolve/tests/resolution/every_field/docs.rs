@@ -1,4 +1,4 @@
-//! The table of fields in `docs/envoy-proxy.md` says what the engines do.
+//! The table of fields in `docs/reference/envoy-proxy.md` says what the engines do.
 
 use portcullis_resolve::FieldEffect::{
     self, Always, ForFleets, ForPolicies, NotYet, OfProcess, OtherEngine, Takes,
@@ -15,7 +15,7 @@ struct Told {
 }
 
 fn told() -> Vec<Told> {
-    let page = std::fs::read_to_string(root().join("docs/envoy-proxy.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("docs/reference/envoy-proxy.md")).unwrap();
     let rows = page.lines().skip_while(|line| !line.starts_with("| field of `spec`")).skip(2);
     let row = |line: &str| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
