@@ -57,7 +57,7 @@ pub struct Stage {
 
 impl Stage {
     /// Starts it all, with so many routes; waits until the Gateway is programmed. `program` is the controller's, or
-    /// the release build.
+    /// the `dist` build.
     ///
     /// # Errors
     /// When the cluster does not start or what is made is not served.

@@ -87,7 +87,7 @@ pub struct Judgement {
     pub unused: BTreeSet<Right>,
 }
 
-/// Starts a cluster, the release build of the controller in it, and the suite or one test of it; waits for
+/// Starts a cluster, the controller in it, and the suite or one test of it; waits for
 /// the end. The files are in `target/conformance`; beside those of the
 /// [`Judgement`] `<engine>-audit.log`, what the controller asked of the API server.
 ///

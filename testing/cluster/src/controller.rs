@@ -120,8 +120,7 @@ impl Cluster {
     }
 }
 
-/// The build of Portcullis that `PORTCULLIS_PROGRAM` names, for who works on it and cannot wait for a release build
-/// each time; else the release build.
+/// The binary that `PORTCULLIS_PROGRAM` names, or else the `dist` build, which this brings up to date.
 ///
 /// # Errors
 /// When it does not build.
@@ -130,7 +129,7 @@ pub fn program() -> Result<PathBuf, Error> {
         return Ok(path());
     }
     let mut command = Command::new(env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
-    command.args(["build", "--quiet", "--locked", "--release", "--package", "portcullis"]);
+    command.args(["build", "--quiet", "--locked", "--profile", "dist", "--package", "portcullis"]);
     programs::output(command.current_dir(node_program::root()))?;
     Ok(path())
 }
@@ -138,7 +137,7 @@ pub fn program() -> Result<PathBuf, Error> {
 /// Where [`program`] is, or will be.
 pub(crate) fn path() -> PathBuf {
     let named = env::var_os("PORTCULLIS_PROGRAM").map(PathBuf::from);
-    named.unwrap_or_else(|| node_program::target_folder().join("release/portcullis"))
+    named.unwrap_or_else(|| node_program::target_folder().join("dist/portcullis"))
 }
 
 fn is_accepted(class: Option<&DynamicObject>) -> bool {

@@ -10,8 +10,11 @@ use crate::{Error, programs};
 
 const NAME: &str = "portcullis-test-node";
 
-/// Builds the node's program, which takes no time when nothing has changed, and returns its path.
+/// The node binary that `PORTCULLIS_TEST_NODE` names, or else a debug build, which this brings up to date.
 pub(crate) fn build() -> Result<PathBuf, Error> {
+    if let Some(prebuilt) = env::var_os("PORTCULLIS_TEST_NODE") {
+        return Ok(prebuilt.into());
+    }
     let cargo = env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let package = env!("CARGO_PKG_NAME");
     let mut command = Command::new(cargo);

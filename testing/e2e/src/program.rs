@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::{http, ports};
 
-/// The release build, or the one that `PORTCULLIS_PROGRAM` names, as for tests in clusters.
+/// The binary that `PORTCULLIS_PROGRAM` names, or else the debug build, which this brings up to date.
 pub fn binary() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(build)
@@ -22,13 +22,13 @@ fn build() -> PathBuf {
     }
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let built = Command::new(cargo)
-        .args(["build", "--quiet", "--locked", "--package", "portcullis", "--release"])
+        .args(["build", "--quiet", "--locked", "--package", "portcullis"])
         .current_dir(root())
         .status()
         .expect("cargo starts");
     assert!(built.success(), "the program does not build");
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    target.join("release/portcullis")
+    target.join("debug/portcullis")
 }
 
 /// The workspace's root.

@@ -61,7 +61,7 @@ pub(crate) struct Secrets {
 
 #[derive(clap::Args)]
 struct Program {
-    /// The controller (default: the release build).
+    /// The controller (default: the `dist` build).
     #[arg(long = "program", value_name = "FILE")]
     path: Option<PathBuf>,
 }
