@@ -34,6 +34,7 @@ pub mod l4_route;
 pub mod label_selector;
 pub mod listener;
 pub mod listener_set;
+pub mod merge;
 pub mod names;
 pub mod object;
 mod patterns;

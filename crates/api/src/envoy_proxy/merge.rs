@@ -1,25 +1,26 @@
 //! Two EnvoyProxies that make one: that of a Gateway over that of its GatewayClass.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{EnvoyProxySpec, MergeType};
 use crate::{
     Admitted, Diagnostic, Kind, Object, admit,
+    merge::{Merge, MergeKey, MergeKeys},
     schema::{Described, Schema, Shape},
 };
 
 /// Lists that a strategic merge merges entry by entry, and the fields by which their entries are told apart.
 ///
 /// Source: the `patchMergeKey` tags of the fields' Go types in Envoy Gateway and Kubernetes.
-const MERGE_KEYS: [(&str, &str); 8] = [
-    ("env", "name"),
-    ("imagePullSecrets", "name"),
-    ("initContainers", "name"),
-    ("ports", "containerPort"),
-    ("topologySpreadConstraints", "topologyKey"),
-    ("volumeDevices", "devicePath"),
-    ("volumeMounts", "mountPath"),
-    ("volumes", "name"),
+const MERGE_KEYS: MergeKeys = &[
+    ("env", MergeKey::Field("name")),
+    ("imagePullSecrets", MergeKey::Field("name")),
+    ("initContainers", MergeKey::Field("name")),
+    ("ports", MergeKey::Field("containerPort")),
+    ("topologySpreadConstraints", MergeKey::Field("topologyKey")),
+    ("volumeDevices", MergeKey::Field("devicePath")),
+    ("volumeMounts", MergeKey::Field("mountPath")),
+    ("volumes", MergeKey::Field("name")),
 ];
 
 impl EnvoyProxySpec {
@@ -31,18 +32,18 @@ impl EnvoyProxySpec {
     /// # Errors
     /// What an API server would refuse of the two together.
     pub fn under(&self, over: &Self) -> Result<Self, Vec<Diagnostic>> {
-        let lists = match &over.merge_type {
-            Some(MergeType::StrategicMerge) => Lists::ByKey,
-            Some(MergeType::JsonMerge) => Lists::Replaced,
+        let keys = match &over.merge_type {
+            Some(MergeType::StrategicMerge) => MERGE_KEYS,
+            Some(MergeType::JsonMerge) => &[],
             Some(MergeType::Replace | MergeType::Other(_)) | None => return Ok(over.clone()),
         };
-        let (Some(mut merged), Some(mut patch)) = (self.write(), over.write()) else {
+        let (Some(base), Some(mut patch)) = (self.write(), over.write()) else {
             return Ok(over.clone());
         };
         let schema = Self::schema();
         remove_defaults(&schema, &mut patch);
-        merge(lists, &mut merged, patch);
-        valid(&merged)
+        // Only patches can be malformed; two specs always merge.
+        valid(&Merge::specs(keys).apply(base, &patch).unwrap_or(patch))
     }
 }
 
@@ -58,47 +59,6 @@ fn valid(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
     match object {
         Some(Object::EnvoyProxy(proxy)) => Ok(proxy.spec.clone()),
         _ => Err(diagnostics),
-    }
-}
-
-/// What becomes of lists that both have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lists {
-    /// The more specific one counts (RFC 7396).
-    Replaced,
-    /// Those with a merge key are merged by it.
-    ByKey,
-}
-
-fn merge(lists: Lists, base: &mut Value, over: Value) {
-    match (base, over) {
-        (Value::Object(base), Value::Object(over)) => {
-            for (name, value) in over {
-                merge_field(lists, base, name, value);
-            }
-        }
-        (base, over) => *base = over,
-    }
-}
-
-fn merge_field(lists: Lists, base: &mut Map<String, Value>, name: String, over: Value) {
-    let key = MERGE_KEYS.iter().find(|(list, _)| lists == Lists::ByKey && *list == name).map(|(_, key)| *key);
-    match (base.get_mut(&name), over, key) {
-        (Some(Value::Array(base)), Value::Array(over), Some(key)) => merge_list(lists, key, base, over),
-        (Some(base), over, _) => merge(lists, base, over),
-        (None, over, _) => {
-            base.insert(name, over);
-        }
-    }
-}
-
-fn merge_list(lists: Lists, key: &str, base: &mut Vec<Value>, over: Vec<Value>) {
-    for entry in over {
-        let same = base.iter_mut().find(|other| other.get(key).is_some() && other.get(key) == entry.get(key));
-        match same {
-            Some(same) => merge(lists, same, entry),
-            None => base.push(entry),
-        }
     }
 }
 

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use portcullis_api::core_shapes::Embedded;
+use portcullis_api::merge::Merge;
 use serde_json::{Value, json};
 
 use super::arguments::{self, Ending, PROGRAM};
 use super::manifest::Making;
-use super::patch::merge_list;
 use super::program::{BOOTSTRAP, CERTIFICATES, Program, STATE_FOLDER};
 use super::{Fleet, Supply, pods};
 
@@ -74,10 +74,11 @@ pub(super) fn list(
     ours: Vec<Value>,
     more: &[Value],
 ) -> Value {
-    merge_list(name, ours, more)
-        .unwrap_or_else(|message| {
+    Merge::STRATEGIC_PATCH
+        .list(name, ours, more)
+        .unwrap_or_else(|error| {
             let (resource, _) = fleet.workload();
-            making.problem(format!("provider.kubernetes.envoy{}", resource.kind()), message);
+            making.problem(format!("provider.kubernetes.envoy{}", resource.kind()), error.to_string());
             Vec::new()
         })
         .into()

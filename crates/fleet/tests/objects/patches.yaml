@@ -101,4 +101,4 @@ problems:
 name: a text that is no JSON is none
 spec: {provider: {type: Kubernetes, kubernetes: {envoyService: {patch: {value: "spec: {}"}}}}}
 problems:
-  - "spec.provider.kubernetes.envoyService.patch.value: the text is not JSON: expected value at line 1 column 1"
+  - "spec.provider.kubernetes.envoyService.patch.value: the string is not valid JSON: expected value at line 1 column 1"
