@@ -7,16 +7,16 @@
 # and `envoy fleets` as `envoy`. The test of a row speaks of each field below it by name; where a row is `whole`, what is below
 # is handed on as it is.
 tests:
-  access logs: testing/e2e/tests/access_logs.rs
+  access logs: testing/e2e/tests/e2e/access_logs.rs
   cases: crates/resolve/tests/cases/envoy_proxies.yaml
   tuning: crates/resolve/tests/cases/envoy_tuning.yaml
-  backend tls: testing/e2e/tests/backend_tls_offered.rs
+  backend tls: testing/e2e/tests/e2e/backend_tls_offered.rs
   fleets: crates/fleet/tests/objects/settings.yaml
   options: crates/portcullis/src/data_plane/options.rs
-  process: testing/e2e/tests/envoy_process.rs
-  telemetry: testing/e2e/tests/envoy_telemetry.rs
-  open telemetry: testing/e2e/tests/open_telemetry.rs
-  log: testing/e2e/tests/log.rs
+  process: testing/e2e/tests/e2e/envoy_process.rs
+  telemetry: testing/e2e/tests/e2e/envoy_telemetry.rs
+  open telemetry: testing/e2e/tests/e2e/open_telemetry.rs
+  log: testing/e2e/tests/e2e/log.rs
 rows:
 - fields: [backendTLS.clientCertificateRef]
   native: "cases: backendTLS.clientCertificateRef is what a Gateway shows that names no certificate for backends itself"

@@ -2,9 +2,9 @@
 //!
 //! The first two bytes of the input say where to cut.
 
-#[path = "../../../crates/http1/tests/support/agreement.rs"]
+#[path = "../../../crates/http1/tests/codec/properties/agreement.rs"]
 mod agreement;
-#[path = "../../../crates/http1/tests/support/reference.rs"]
+#[path = "../../../crates/http1/tests/codec/properties/reference.rs"]
 mod reference;
 
 pub(crate) fn run(input: &[u8]) {

@@ -1,5 +1,5 @@
 //! Which match takes a request, found in the plainest way: every match is compared, and the greatest of those
-//! that fit wins. Both engines are held to it over sockets too (`testing/e2e/tests/differential.rs`).
+//! that fit wins. Both engines are held to it over sockets too (`testing/e2e/tests/e2e/differential.rs`).
 
 use std::cmp::Reverse;
 use std::net::IpAddr;

@@ -1,0 +1,75 @@
+//! A real Envoy whose controller is elsewhere: both show certificates, and it follows the files that hold them.
+
+use std::fs;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use portcullis_fleet::authority::{Authority, Issued};
+use portcullis_fleet::bootstrap::{Certified, Discovery};
+use portcullis_fleet::host::{Envoy, Options};
+use portcullis_fleet::identity;
+use portcullis_xds::{Audience, Authoriser, Event, Peer, Server};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Longer than anything takes that works.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+fn server(own: &Issued) -> Arc<ServerConfig> {
+    let certificates =
+        |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>().unwrap();
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(&own.authorities));
+    let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build().unwrap();
+    let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes()).unwrap();
+    let config = ServerConfig::builder().with_client_cert_verifier(verifier);
+    let mut config = config.with_single_cert(certificates(&own.chain), key).unwrap();
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Arc::new(config)
+}
+
+/// What an authority issues is enough for both ends.
+#[tokio::test]
+async fn an_envoy_elsewhere_is_known_by_its_certificate() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let now = SystemTime::now();
+    let authority = Authority::new(now).unwrap();
+    let (discovery, mut events) = Server::new();
+    discovery.publish(Audience::Cluster("edge/web".into()), Arc::default());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (_change, tls) = watch::channel(server(&authority.for_controller(None, now).unwrap()));
+    let authoriser: Authoriser = Arc::new(|peer, node| match peer {
+        Peer::Certified(chain) => chain.first().is_some_and(|leaf| identity::speaks_for(leaf, &node.cluster)),
+        Peer::Local => false,
+    });
+    tokio::spawn(async move { discovery.serve_tls(listener, tls, authoriser).await });
+
+    let folder = tempfile::tempdir().unwrap();
+    let issued = authority.for_fleet("edge/web", None, now).unwrap();
+    for (file, text) in
+        [("tls.crt", &issued.chain), ("tls.key", &issued.key), ("ca.crt", &issued.authorities)]
+    {
+        fs::write(folder.path().join(file), text).unwrap();
+    }
+    let certified = Certified {
+        host: "127.0.0.1".to_owned(),
+        port,
+        certificates: folder.path().to_owned(),
+        files: folder.path().to_owned(),
+    };
+    for (file, json) in certified.files() {
+        fs::write(certified.files.join(file), json.to_string()).unwrap();
+    }
+    let mut options = Options::new("one", "edge/web", "");
+    options.discovery = Discovery::Certified(certified);
+    options.concurrency = std::num::NonZeroU32::new(1);
+    let _envoy = Envoy::start(&program, options).await.unwrap();
+    let event = timeout(PATIENCE, events.recv()).await.unwrap().unwrap();
+    assert!(matches!(&event, Event::Connected { node } if *node.id == *"one"), "{event:?}");
+}

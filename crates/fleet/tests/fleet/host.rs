@@ -1,0 +1,230 @@
+//! A real Envoy, started, ended and killed. What it serves the tests of the discovery server show.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
+use envoy_types::pb::envoy::config::core::v3::{Address, SocketAddress, address};
+use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
+use envoy_types::pb::envoy::config::listener::v3::{Filter, FilterChain, Listener};
+use envoy_types::pb::envoy::extensions::filters::network::echo::v3::Echo;
+use envoy_types::pb::google::protobuf::Any;
+use portcullis_fleet::authority::Authority;
+use portcullis_fleet::bootstrap::{Bootstrap, Certified, Discovery, Metrics};
+use portcullis_fleet::host::{Envoy, HostError, Options, Paths, Patience, State};
+use portcullis_xds::{Audience, Resource, ResourceType, Server, Snapshot};
+use prost::{Message, Name};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixListener};
+use tokio::time::timeout;
+
+/// Longer than anything takes that works.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A discovery server with one listener that gives back what it is sent.
+struct Rig {
+    port: u16,
+    options: Options,
+    _folder: TempDir,
+}
+
+fn rig() -> Rig {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("discovery.sock");
+    let (server, _) = Server::new();
+    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    server.publish(Audience::Everyone, Arc::new(echo(port)));
+    let listener = UnixListener::bind(&socket).unwrap();
+    tokio::spawn(async move { server.serve_unix(listener).await });
+    let mut options = Options::new("test", "tests", socket);
+    options.concurrency = std::num::NonZeroU32::new(1);
+    Rig { port, options, _folder: folder }
+}
+
+fn echo(port: u16) -> Snapshot {
+    let address = SocketAddress {
+        address: "127.0.0.1".to_owned(),
+        port_specifier: Some(PortSpecifier::PortValue(port.into())),
+        ..SocketAddress::default()
+    };
+    let config = Any { type_url: Echo::type_url(), value: Echo::default().encode_to_vec() };
+    let filter = Filter { name: "echo".to_owned(), config_type: Some(ConfigType::TypedConfig(config)) };
+    let listener = Listener {
+        name: "echo".to_owned(),
+        address: Some(Address { address: Some(address::Address::SocketAddress(address)) }),
+        filter_chains: vec![FilterChain { filters: vec![filter], ..FilterChain::default() }],
+        ..Listener::default()
+    };
+    let resource = Arc::new(Resource::new("echo".into(), &listener, Vec::new()));
+    let mut snapshot = Snapshot::default();
+    snapshot.put(ResourceType::Listener, Arc::new([("echo".into(), resource)].into()));
+    snapshot
+}
+
+async fn converse(stream: &mut TcpStream) -> std::io::Result<[u8; 2]> {
+    stream.write_all(b"hi").await?;
+    let mut answer = [0; 2];
+    stream.read_exact(&mut answer).await?;
+    Ok(answer)
+}
+
+/// Envoy itself accepts the bootstrap, whatever the options.
+#[test]
+fn envoy_accepts_the_bootstrap() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let paths = Paths::new(folder.path());
+    let mut options = Options::new("test", "tests", folder.path().join("discovery.sock"));
+    options.runtime.insert("overload.something".to_owned(), 7.into());
+    fs::write(paths.bootstrap(), options.bootstrap(&paths).json().to_string()).unwrap();
+    let mut command = Command::new(program);
+    command.args(["--mode", "validate", "--log-level", "error", "-c"]).arg(paths.bootstrap());
+    let validated = command.stdin(Stdio::null()).output().unwrap();
+    assert!(validated.status.success(), "{}", String::from_utf8_lossy(&validated.stderr));
+}
+
+/// So it is with the bootstrap of an Envoy whose controller is elsewhere, which takes its certificate from files.
+#[test]
+fn envoy_accepts_the_bootstrap_of_a_pod() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let issued =
+        Authority::new(SystemTime::now()).unwrap().for_fleet("edge/web", None, SystemTime::now()).unwrap();
+    for (file, text) in
+        [("tls.crt", &issued.chain), ("tls.key", &issued.key), ("ca.crt", &issued.authorities)]
+    {
+        fs::write(folder.path().join(file), text).unwrap();
+    }
+    for host in ["portcullis.portcullis.svc", "192.0.2.1"] {
+        let certified = Certified {
+            host: host.to_owned(),
+            port: 18_000,
+            certificates: folder.path().to_owned(),
+            files: folder.path().to_owned(),
+        };
+        for (file, json) in certified.files() {
+            fs::write(certified.files.join(file), json.to_string()).unwrap();
+        }
+        let bootstrap = Bootstrap {
+            node: None,
+            admin: folder.path().join("admin.sock"),
+            discovery: Discovery::Certified(certified),
+            max_connections: 1,
+            observed_at: Some(([0, 0, 0, 0], 19_001).into()),
+            metrics: Metrics::default(),
+            runtime: serde_json::Map::new(),
+        };
+        let file = folder.path().join("bootstrap.json");
+        fs::write(&file, bootstrap.json().to_string()).unwrap();
+        let mut command = Command::new(&program);
+        command.args(["--mode", "validate", "--log-level", "error", "--service-node", "a"]);
+        command.args(["--service-cluster", "edge/web", "-c"]).arg(&file);
+        let validated = command.stdin(Stdio::null()).output().unwrap();
+        assert!(validated.status.success(), "{}", String::from_utf8_lossy(&validated.stderr));
+    }
+}
+
+/// It is ready when it serves; without a controller it never is.
+#[tokio::test]
+async fn ready_is_when_it_serves() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let rig = rig();
+    let nowhere = Options::new("test", "tests", "/nowhere/discovery.sock");
+    let waiting = Envoy::start(&program, nowhere).await.unwrap();
+    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    assert_eq!(envoy.version().to_string(), portcullis_envoy::VERSION);
+    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+    assert_eq!(*waiting.state().borrow(), State::Starting);
+}
+
+/// Its files are in a folder that others cannot open, and go with it.
+#[tokio::test]
+async fn its_files_are_its_own() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let rig = rig();
+    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    let folder = envoy.admin().socket().parent().unwrap().to_owned();
+    assert_eq!(fs::metadata(&folder).unwrap().permissions().mode() & 0o777, 0o700);
+    envoy.drain(Patience { at_least: Duration::ZERO, at_most: Duration::ZERO }).await;
+    assert!(!folder.exists());
+}
+
+/// An Envoy that is killed is started again, and serves.
+#[tokio::test]
+async fn who_dies_is_started_again() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let rig = rig();
+    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    let mut state = envoy.state();
+    let _ = envoy.admin().post("/quitquitquit").await; // it may be gone before it has answered
+    let died = timeout(PATIENCE, state.wait_for(|state| matches!(state, State::Died { .. }))).await.unwrap();
+    assert!(matches!(&*died.unwrap(), State::Died { reason } if reason.contains("exit status: 0")));
+    timeout(PATIENCE, state.wait_for(|state| *state == State::Ready)).await.unwrap().unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+}
+
+/// Arguments that it does not take are its last words.
+#[tokio::test]
+async fn its_last_words_are_told() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let mut rig = rig();
+    rig.options.extra_args.push("--no-such-option".to_owned());
+    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let error = timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap_err().to_string();
+    assert!(error.starts_with("Envoy ended: exit status: 1; "), "{error}");
+    assert!(error.contains("--no-such-option"), "{error}");
+}
+
+/// A drained Envoy lets a connection finish, and ends when it has.
+#[tokio::test]
+async fn draining_lets_connections_finish() {
+    let Some(program) = portcullis_envoy::for_test() else { return };
+    let rig = rig();
+    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    let mut state = envoy.state();
+    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    converse(&mut client).await.unwrap();
+    let patience = Patience { at_least: Duration::from_millis(200), at_most: PATIENCE };
+    let draining = tokio::spawn(envoy.drain(patience));
+    timeout(PATIENCE, state.wait_for(|state| *state == State::Draining)).await.unwrap().unwrap();
+    tokio::time::sleep(patience.at_least * 2).await;
+    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+    assert!(!draining.is_finished());
+    drop(client);
+    let closed = Instant::now();
+    draining.await.unwrap();
+    assert!(closed.elapsed() < PATIENCE / 2, "it ended {:?} after its last connection", closed.elapsed());
+    assert_eq!(*state.borrow(), State::Ended);
+}
+
+/// What is no Envoy, or an old one, is named.
+#[tokio::test]
+async fn other_programs_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = folder.path().join("envoy");
+    let says = "#!/bin/sh\necho 'envoy  version: abc/1.37.4/Clean/RELEASE/BoringSSL'\n";
+    fs::write(&old, says).unwrap();
+    fs::set_permissions(&old, fs::Permissions::from_mode(0o700)).unwrap();
+    let start = async |program: PathBuf| {
+        let started = Envoy::start(&program, Options::new("test", "tests", "/nowhere")).await;
+        started.expect_err("it is refused")
+    };
+    let too_old = start(old.clone()).await;
+    assert_eq!(
+        too_old.to_string(),
+        format!("{} is Envoy 1.37.4, and 1.40.0 or later is needed", old.display())
+    );
+    assert!(matches!(start("/bin/true".into()).await, HostError::NoEnvoy { .. }));
+    assert!(matches!(start("/nowhere/envoy".into()).await, HostError::Run { .. }));
+}

@@ -1,0 +1,15 @@
+//! Fleets: the generated Kubernetes objects, and a real Envoy run as a local process.
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
+
+mod accepted;
+mod certified;
+mod host;
+mod objects;
+mod tied;

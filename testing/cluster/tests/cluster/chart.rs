@@ -1,0 +1,223 @@
+//! The Helm chart: what its releases are made of.
+
+use std::{collections::BTreeMap, fs, path::Path};
+
+use portcullis_cluster_testing::{Error, chart};
+use serde_json::Value;
+
+/// Objects by kind and name.
+type Objects = BTreeMap<String, Value>;
+
+fn read(text: &str) -> Objects {
+    let documents = text.split("\n---\n").map(|document| serde_saphyr::from_str::<Value>(document).unwrap());
+    let named = |object: Value| (format!("{} {}", object["kind"], object["metadata"]["name"]), object);
+    documents.filter(|document| !document.is_null()).map(named).collect()
+}
+
+/// The plain manifests of `deploy/`, without the namespace: Helm makes that.
+fn plain(files: &[&str]) -> Objects {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
+    let texts = files.iter().map(|file| fs::read_to_string(folder.join(file)).unwrap());
+    texts.flat_map(|text| read(&text)).filter(|(_, object)| object["kind"] != "Namespace").collect()
+}
+
+fn rendered(release: &str, namespace: &str, values: &str) -> Objects {
+    read(&chart::render(release, namespace, values).unwrap())
+}
+
+/// The labels by which Helm finds what is its own.
+const HELMS: [&str; 4] = [
+    "helm.sh/chart",
+    "app.kubernetes.io/managed-by",
+    "app.kubernetes.io/instance",
+    "app.kubernetes.io/version",
+];
+
+/// The same without Helm's labels, each of which every object has.
+fn without_helms_labels(mut objects: Objects) -> Objects {
+    for (name, object) in &mut objects {
+        let metadata = object["metadata"].as_object_mut().unwrap();
+        let labels = metadata["labels"].as_object_mut().unwrap();
+        for label in HELMS {
+            assert!(labels.remove(label).is_some(), "{name} lacks {label}");
+        }
+        if labels.is_empty() {
+            metadata.remove("labels");
+        }
+    }
+    objects
+}
+
+fn arguments(objects: &Objects, release: &str) -> Vec<String> {
+    let deployment = &objects[&format!("\"Deployment\" \"{release}\"")];
+    let arguments = &deployment["spec"]["template"]["spec"]["containers"][0]["args"];
+    arguments.as_array().unwrap().iter().map(|argument| argument.as_str().unwrap().to_owned()).collect()
+}
+
+/// A release of the name that `deploy/` uses is what `deploy/` holds, for fleets of Envoys (the default), fleets of our own
+/// proxies and the data plane in the controller.
+#[test]
+fn a_release_is_what_the_plain_manifests_are() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let fleets = ["rbac.yaml", "rbac-fleets.yaml", "envoy/controller.yaml", "envoy/gateway-class.yaml"];
+    let native = ["rbac.yaml", "rbac-fleets.yaml", "controller.yaml", "gateway-class.yaml"];
+    let embedded = ["rbac.yaml", "embedded/controller.yaml", "gateway-class.yaml"];
+    for (values, files) in
+        [("", &fleets[..]), ("fleet: {engine: native}", &native), ("dataPlane: embedded", &embedded)]
+    {
+        let made = without_helms_labels(rendered("portcullis", "portcullis", values));
+        assert_eq!(made, plain(files), "{values:?}");
+    }
+}
+
+/// A release of another name in another namespace has nothing in common with the first but what is meant by its own names: its
+/// controllers are told the names of their Lease, Secret and Service, and are given the rights to them.
+#[test]
+fn releases_stand_side_by_side() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let first = rendered("portcullis", "portcullis", "");
+    let second = rendered("edge", "team-a", "gatewayClass: {name: edge}");
+    let of_the_cluster = |objects: &Objects| -> Vec<String> {
+        let is_so = |object: &Value| object["metadata"].get("namespace").is_none();
+        objects.iter().filter(|(_, object)| is_so(object)).map(|(name, _)| name.clone()).collect()
+    };
+    let expected = [
+        "\"ClusterRole\" \"team-a-edge\"",
+        "\"ClusterRole\" \"team-a-edge-fleets\"",
+        "\"ClusterRoleBinding\" \"team-a-edge\"",
+        "\"ClusterRoleBinding\" \"team-a-edge-fleets\"",
+        "\"GatewayClass\" \"edge\"",
+    ];
+    assert_eq!(of_the_cluster(&second), expected);
+    assert!(of_the_cluster(&first).iter().all(|name| !expected.contains(&name.as_str())));
+    let own = [
+        "controller",
+        "--data-plane=fleet",
+        "--admin=0.0.0.0:9975",
+        "--image=portcullis:0.1.0",
+        "--xds-secret=$(POD_NAMESPACE)/edge-xds",
+        "--xds-address=edge-xds.$(POD_NAMESPACE).svc:18000",
+        "--lease=$(POD_NAMESPACE)/edge",
+    ];
+    assert_eq!(arguments(&second, "edge"), own);
+    assert_eq!(second["\"Role\" \"edge-leader\""]["rules"][1]["resourceNames"][0], "edge");
+    for (name, object) in &second {
+        let Some(subjects) = object["subjects"].as_array() else { continue };
+        assert_eq!(
+            (&subjects[0]["name"], &subjects[0]["namespace"]),
+            (&"edge".into(), &"team-a".into()),
+            "{name}"
+        );
+    }
+}
+
+/// A release that says everything.
+const VALUES: &str = "
+image: {repository: registry.example/portcullis, tag: 9.9.9, pullPolicy: Always}
+imagePullSecrets: [{name: pull}]
+replicas: 3
+fleet: {envoyImage: 'registry.example/envoy:1', xdsPort: 18100, xdsAddress: 'proxies.example:1'}
+extraArgs: [--log-format=json]
+extraEnv: [{name: A, value: b}]
+serviceAccount: {annotations: {a: b}}
+podAnnotations: {a: b}
+podLabels: {team: edge}
+resources: {limits: {memory: 1Gi}}
+nodeSelector: {a: b}
+tolerations: [{key: a}]
+affinity: {podAntiAffinity: {}}
+topologySpreadConstraints: [{maxSkew: 1}]
+priorityClassName: high
+podDisruptionBudget: {create: true}
+gatewayClass: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: a, name: b}}
+";
+
+/// Each value has the effect that values.yaml says.
+#[test]
+fn values_have_their_effect() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let made = rendered("portcullis", "portcullis", VALUES);
+    let deployment = &made["\"Deployment\" \"portcullis\""];
+    let pod = &deployment["spec"]["template"]["spec"];
+    let container = &pod["containers"][0];
+    let seen = [
+        (&container["image"], "\"registry.example/portcullis:9.9.9\""),
+        (&container["imagePullPolicy"], "\"Always\""),
+        (&container["ports"][0]["containerPort"], "18100"),
+        (&container["env"][2], r#"{"name":"A","value":"b"}"#),
+        (&container["resources"], r#"{"limits":{"memory":"1Gi"}}"#),
+        (&pod["imagePullSecrets"], r#"[{"name":"pull"}]"#),
+        (&pod["nodeSelector"], r#"{"a":"b"}"#),
+        (&pod["tolerations"], r#"[{"key":"a"}]"#),
+        (&pod["affinity"], r#"{"podAntiAffinity":{}}"#),
+        (&pod["topologySpreadConstraints"], r#"[{"maxSkew":1}]"#),
+        (&pod["priorityClassName"], "\"high\""),
+        (&deployment["spec"]["replicas"], "3"),
+        (&deployment["spec"]["template"]["metadata"]["annotations"], r#"{"a":"b"}"#),
+        (&deployment["spec"]["template"]["metadata"]["labels"]["team"], "\"edge\""),
+        (&made["\"ServiceAccount\" \"portcullis\""]["metadata"]["annotations"], r#"{"a":"b"}"#),
+        (&made["\"Service\" \"portcullis-xds\""]["spec"]["ports"][0]["port"], "18100"),
+        (&made["\"PodDisruptionBudget\" \"portcullis\""]["spec"]["maxUnavailable"], "1"),
+        (&made["\"GatewayClass\" \"portcullis-envoy\""]["spec"]["parametersRef"]["name"], "\"b\""),
+    ];
+    for (value, expected) in seen {
+        assert_eq!(value.to_string(), expected);
+    }
+    let expected = [
+        "controller",
+        "--data-plane=fleet",
+        "--admin=0.0.0.0:9975",
+        "--image=registry.example/portcullis:9.9.9",
+        "--envoy-image=registry.example/envoy:1",
+        "--xds-listen=[::]:18100",
+        "--xds-address=proxies.example:1",
+        "--log-format=json",
+    ];
+    assert_eq!(arguments(&made, "portcullis"), expected);
+}
+
+/// A class of one's own takes the place of the chart's, and a pool that of the node's addresses.
+#[test]
+fn what_is_made_otherwise_is_left_out() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let none = rendered("portcullis", "portcullis", "gatewayClass: {create: false}");
+    assert!(none.keys().all(|name| !name.contains("GatewayClass")));
+    let pool = rendered(
+        "portcullis",
+        "portcullis",
+        "{dataPlane: embedded, embedded: {addressPool: [192.0.2.0/28]}}",
+    );
+    assert_eq!(
+        arguments(&pool, "portcullis"),
+        ["controller", "--address-pool=192.0.2.0/28", "--node=$(NODE_NAME)"]
+    );
+}
+
+/// A value that the chart does not have, or that it cannot put into effect, is refused by its name.
+#[test]
+fn values_that_are_wrong_are_refused() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    for (values, word) in [
+        ("dataplane: fleet", "dataplane"),
+        ("dataPlane: host", "dataPlane"),
+        ("replicas: 0", "replicas"),
+        ("fleet: {engine: nginx}", "engine"),
+        ("fleet: {xdsPort: 80}", "xdsPort"),
+        ("image: {tags: a}", "tags"),
+    ] {
+        match chart::render("portcullis", "portcullis", values) {
+            Err(Error::Exit { said, .. }) => assert!(said.contains(word), "{values}: {said}"),
+            other => panic!("{values}: {other:?}"),
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The controller against a real API server: what it says, when it writes, and what it makes of faults.
+
+mod audit;
+mod certificates;
+mod chart;
+mod churn;
+mod client;
+mod definitions;
+mod fleet_files;
+mod fleet_replicas;
+mod fleet_rights;
+mod fleets;
+mod fleets_under_load;
+mod flood;
+mod grants;
+mod http3;
+mod leaders;
+mod listener_filters;
+mod many;
+mod native_fleets;
+mod outages;
+mod pods_of_fleets;
+mod policies;
+mod quickstart;
+mod quiet;
+mod releases;
+mod restarts;
+mod rights;
+mod rivals;
+mod routability;
+mod site;
+mod stage;
+mod trust_bundles;
+mod tunnels;
+mod verbs;

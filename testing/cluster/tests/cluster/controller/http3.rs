@@ -1,0 +1,224 @@
+//! HTTP/3 on a Gateway: the protocol `microgateway.airlock.com/http3`.
+
+use std::{
+    fs,
+    future::poll_fn,
+    net::{Ipv4Addr, SocketAddr},
+    process::Command,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::{Buf, Bytes};
+use h3::client::SendRequest;
+use h3_quinn::OpenStreams;
+use quinn::{Endpoint, crypto::rustls::QuicClientConfig};
+use rustls::{ClientConfig, RootCertStore, client::Resumption};
+use serde_json::{Value, json};
+use tokio::{task::JoinHandle, time::timeout};
+
+use crate::controller::{
+    certificates::{Tls, secret},
+    site::{SITE, route},
+    stage::{PATIENCE, Stage, eventually, status, verdict},
+};
+
+const HOST: &str = "tls.example";
+
+/// A connection, and the certificate that was shown on it.
+struct Connection {
+    _endpoint: Endpoint,
+    requests: SendRequest<OpenStreams, Bytes>,
+}
+
+impl Connection {
+    /// To port 443 of an address; the certificates of these are trusted.
+    async fn open(address: &str, roots: &Arc<RootCertStore>) -> Result<Connection, String> {
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let mut config = config.unwrap().with_root_certificates(Arc::clone(roots)).with_no_client_auth();
+        config.alpn_protocols = vec![b"h3".to_vec()];
+        config.resumption = Resumption::disabled(); // whoever resumes is shown nothing
+        let config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(config).unwrap()));
+        let endpoint = Endpoint::client((Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
+        let to = SocketAddr::new(address.parse().unwrap(), 443);
+        let connecting = endpoint.connect_with(config, to, HOST).unwrap();
+        let Ok(connected) = timeout(PATIENCE, connecting).await else {
+            return Err("no handshake".to_owned());
+        };
+        let quic = h3_quinn::Connection::new(connected.map_err(|error| error.to_string())?);
+        let opened = h3::client::new(quic).await;
+        let (mut driver, requests) = opened.map_err(|error| error.to_string())?;
+        tokio::spawn(async move { poll_fn(|cx| driver.poll_close(cx)).await });
+        Ok(Connection { _endpoint: endpoint, requests })
+    }
+
+    /// The status and body of an answer; none if the connection takes no more requests.
+    async fn get(&mut self) -> Option<Result<(u16, Vec<u8>), String>> {
+        let request = http::Request::get(format!("https://{HOST}/")).body(()).unwrap();
+        let mut stream = self.requests.send_request(request).await.ok()?;
+        let answered = async {
+            stream.finish().await?;
+            let status = stream.recv_response().await?.status().as_u16();
+            let mut body = Vec::new();
+            while let Some(mut data) = stream.recv_data().await? {
+                body.extend_from_slice(&data.copy_to_bytes(data.remaining()));
+            }
+            Ok((status, body))
+        };
+        let answered = timeout(PATIENCE, answered).await;
+        let failed = |error: h3::error::StreamError| error.to_string();
+        Some(answered.unwrap_or_else(|_| panic!("no answer within {PATIENCE:?}")).map_err(failed))
+    }
+}
+
+/// Somebody who asks all the time, over a connection that is followed by another when it takes no more.
+struct Visitor {
+    ends: Arc<AtomicBool>,
+    right: Arc<AtomicU64>,
+    visit: JoinHandle<(Vec<String>, usize)>,
+}
+
+impl Visitor {
+    fn start(address: &str, roots: Arc<RootCertStore>) -> Visitor {
+        let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (is_over, count, address) = (Arc::clone(&ends), Arc::clone(&right), address.to_owned());
+        let visit = tokio::spawn(async move {
+            let (mut wrong, mut connections) = (Vec::new(), 0);
+            while !is_over.load(Ordering::Relaxed) {
+                connections += 1;
+                let mut connection = match Connection::open(&address, &roots).await {
+                    Ok(connection) => connection,
+                    Err(error) => {
+                        wrong.push(error);
+                        continue;
+                    }
+                };
+                while !is_over.load(Ordering::Relaxed) {
+                    match connection.get().await {
+                        Some(Ok((200, _))) => drop(count.fetch_add(1, Ordering::Relaxed)),
+                        Some(other) => wrong.push(format!("{other:?}")),
+                        None => break,
+                    }
+                    tokio::time::sleep(Duration::from_millis(2)).await;
+                }
+            }
+            (wrong, connections)
+        });
+        Visitor { ends, right, visit }
+    }
+
+    /// Waits until so many more requests were served.
+    async fn served(&self, more: u64) {
+        let before = self.right.load(Ordering::Relaxed);
+        let served = async || (self.right.load(Ordering::Relaxed) >= before + more).then_some(());
+        eventually("requests are served", served).await;
+    }
+
+    /// What went wrong, and over how many connections.
+    async fn end(self) -> (Vec<String>, usize) {
+        self.ends.store(true, Ordering::Relaxed);
+        self.visit.await.unwrap()
+    }
+}
+
+/// Serves [`HOST`] with a certificate from the site; returns the Gateway's address.
+async fn serve(stage: &mut Stage, tls: &Tls) -> String {
+    let address = stage.serve_site().await;
+    stage.cluster.apply(&secret(SITE, "certificate", tls)).unwrap();
+    stage.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", HOST))).unwrap();
+    stage.accepted(SITE, "tls").await;
+    eventually("HTTP/3 is served", async || Connection::open(&address, tls.roots()).await.ok()).await;
+    address
+}
+
+/// The entry of the listener in the status of its Gateway, once it has a route.
+async fn listener(stage: &Stage) -> Value {
+    let has_route = |status: &Value| listener_of(status)["attachedRoutes"] == 1;
+    let gateway = stage.when("Gateway", SITE, "web", "the parent of a route over HTTP/3", has_route).await;
+    listener_of(status(&gateway)).clone()
+}
+
+fn listener_of(status: &Value) -> &Value {
+    let listeners = status["listeners"].as_array();
+    listeners.into_iter().flatten().find(|listener| listener["name"] == "h3").unwrap_or(&Value::Null)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listener_of_http3_is_what_its_status_says() {
+    let Some(mut stage) = Stage::start("http3").await else { return };
+    let tls = Tls::of(HOST);
+    let address = serve(&mut stage, &tls).await;
+    let said = listener(&stage).await;
+    for condition in ["Accepted", "Programmed", "ResolvedRefs"] {
+        assert_eq!(verdict(&said, condition), Some("True"), "{condition}: {said:#}");
+    }
+    assert_ne!(verdict(&said, "Conflicted"), Some("True"), "{said:#}");
+    let group = "gateway.networking.k8s.io";
+    let kinds = json!([{"group": group, "kind": "HTTPRoute"}, {"group": group, "kind": "GRPCRoute"}]);
+    assert_eq!(said["supportedKinds"], kinds);
+
+    let mut connection = Connection::open(&address, tls.roots()).await.unwrap();
+    let (status, body) = connection.get().await.unwrap().unwrap();
+    let echoed: Value = serde_json::from_slice(&body).unwrap();
+    assert_eq!((status, &echoed["path"]), (200, &json!("/")), "{echoed:#}");
+    let other = Tls::of(HOST);
+    assert!(Connection::open(&address, other.roots()).await.is_err(), "the listener's certificate is shown");
+
+    let folder = tempfile::tempdir().unwrap();
+    let trusted = folder.path().join("ca.pem");
+    fs::write(&trusted, tls.pem()).unwrap();
+    for version in ["--http1.1", "--http2"] {
+        let output = Command::new("curl")
+            .args(["-sS", version, "-o", "/dev/null", "-w", "%{response_code} %header{alt-svc}", "--cacert"])
+            .arg(&trusted)
+            .args(["--resolve", &format!("{HOST}:443:{address}"), &format!("https://{HOST}/")])
+            .output()
+            .unwrap();
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            "200 h3=\":443\"; ma=86400",
+            "{version}: {output:?}"
+        );
+    }
+}
+
+/// Whoever is connected is told to connect anew and loses nothing; whoever connects is shown the new certificate.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_secret_fails_no_request() {
+    let Some(mut stage) = Stage::start("http3-certificates").await else { return };
+    let certificates: Vec<Tls> = (0..4).map(|_| Tls::of(HOST)).collect();
+    let address = serve(&mut stage, &certificates[0]).await;
+    let mut all = RootCertStore::empty();
+    all.roots.extend(certificates.iter().flat_map(|tls| tls.roots().roots.clone()));
+    let visitor = Visitor::start(&address, Arc::new(all));
+    visitor.served(50).await;
+    for pair in certificates.windows(2) {
+        let [last, next] = pair else { continue };
+        stage.cluster.apply(&secret(SITE, "certificate", next)).unwrap();
+        eventually("the next is shown", async || Connection::open(&address, next.roots()).await.ok()).await;
+        assert!(Connection::open(&address, last.roots()).await.is_err(), "the last one is shown no more");
+        visitor.served(100).await;
+    }
+    let (wrong, connections) = visitor.end().await;
+    assert_eq!(wrong, Vec::<String>::new());
+    assert_eq!(connections, certificates.len(), "one for each certificate");
+    assert_eq!(listener(&stage).await["attachedRoutes"], 1);
+}
+
+const GATEWAY: &str = "apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {namespace: site, name: web}
+spec:
+  gatewayClassName: portcullis
+  listeners:
+  - {name: http, protocol: HTTP, port: 80}
+  - name: h3
+    protocol: microgateway.airlock.com/http3
+    port: 443
+    hostname: tls.example
+    tls: {certificateRefs: [{name: certificate}]}
+";

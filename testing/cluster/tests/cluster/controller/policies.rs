@@ -1,0 +1,108 @@
+//! Envoy Gateway's policies in a cluster: those that protect close their targets, embedded and in both kinds of fleet.
+
+use std::fs;
+
+use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
+use portcullis_golang::Module;
+use serde_json::{Value, json};
+
+use crate::controller::{
+    client::get,
+    pods_of_fleets::{gateway, proxy},
+    site::{BYSTANDER, SITE, route, service},
+    stage::{Stage, condition, eventually},
+};
+
+/// The kinds and their plurals.
+pub(crate) const POLICIES: [(&str, &str); 5] = [
+    ("SecurityPolicy", "securitypolicies"),
+    ("ClientTrafficPolicy", "clienttrafficpolicies"),
+    ("BackendTrafficPolicy", "backendtrafficpolicies"),
+    ("EnvoyExtensionPolicy", "envoyextensionpolicies"),
+    ("EnvoyPatchPolicy", "envoypatchpolicies"),
+];
+
+const NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
+
+impl Stage {
+    /// Installs Envoy Gateway's CRDs of the policies.
+    pub(crate) fn install_policies(&self) {
+        for (_, plural) in POLICIES {
+            self.cluster
+                .apply(&fs::read_to_string(Module::envoy_gateway_crd(plural).unwrap()).unwrap())
+                .unwrap();
+        }
+        self.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    }
+}
+
+fn policy(kind: &str, name: &str, spec: &Value) -> String {
+    let metadata = json!({"namespace": SITE, "name": name});
+    json!({"apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec})
+        .to_string()
+}
+
+fn on_route(name: &str) -> Value {
+    json!([{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name}])
+}
+
+/// The CRDs come after the controller has started, as when Envoy Gateway's manifests are applied later.
+async fn policies_close_their_targets(stage: &Stage, address: &str) {
+    let responds = async |host: &str, status: u16| {
+        let is_so = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
+        eventually(&format!("{host} responds with {status}"), is_so).await;
+    };
+    responds(BYSTANDER, 200).await;
+    stage.install_policies();
+    let deny = json!({"targetRefs": on_route("admin"), "authorization": {"defaultAction": "Deny"}});
+    let retry = json!({"targetRefs": on_route("bystander"), "retry": {"numRetries": 1}});
+    stage.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
+    stage.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
+    stage.cluster.apply(&route("admin", "admin.example")).unwrap();
+    for (kind, name, says) in [
+        ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is refused"),
+        ("BackendTrafficPolicy", "retry", "no effect on HTTPRoute/site/bystander: retry"),
+    ] {
+        let is_said = |status: &Value| {
+            let ancestor = &status["ancestors"][0];
+            condition(ancestor, "Accepted").is_some_and(|accepted| {
+                (&ancestor["ancestorRef"]["name"], &accepted["status"], &accepted["reason"])
+                    == (&json!("web"), &json!("False"), &json!("NotEnforced"))
+                    && accepted["message"].as_str().unwrap().ends_with(says)
+            })
+        };
+        stage.when(kind, SITE, name, says, is_said).await;
+    }
+    let is_closed = |status: &Value| condition(&status["parents"][0], NOT_APPLIED).is_some();
+    stage.when("HTTPRoute", SITE, "admin", "closed", is_closed).await;
+    responds("admin.example", 500).await;
+    responds(BYSTANDER, 200).await;
+
+    stage.kubectl(&["delete", "securitypolicy/deny", "--namespace", SITE]);
+    responds("admin.example", 200).await;
+    stage.when("HTTPRoute", SITE, "admin", "open", |status| !is_closed(status)).await;
+
+    let selector =
+        json!({"targetSelectors": [{"kind": "Gateway"}], "lua": [{"type": "Inline", "inline": "--"}]});
+    stage.cluster.apply(&policy("EnvoyExtensionPolicy", "script", &selector)).unwrap();
+    responds(BYSTANDER, 500).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn policies_close_their_targets_in_the_embedded_proxy() {
+    let Some(mut stage) = Stage::start("policies").await else { return };
+    let address = stage.serve_site().await;
+    policies_close_their_targets(&stage, &address).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn policies_close_their_targets_in_fleets_of_both_engines() {
+    for (engine, class) in [("native", CLASS), ("envoy", ENVOY_CLASS)] {
+        let Some(stage) = Stage::of_fleets(&format!("policies-{engine}"), engine).await else { return };
+        let host = stage.cluster.network().address();
+        let site =
+            [proxy(1), gateway(class, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
+        stage.cluster.apply(&site.join("---\n")).unwrap();
+        policies_close_their_targets(&stage, &stage.address(SITE, "web").await).await;
+    }
+}

@@ -1,0 +1,152 @@
+//! What backends are offered by TLS, as the EnvoyProxy says that governs a Gateway: seen in the ClientHello, from both
+//! engines.
+
+mod per_gateway;
+
+use std::fs;
+use std::io::Read;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::Duration;
+
+use portcullis_e2e::{Authority, Portcullis, http, ports};
+use rcgen::SignatureAlgorithm;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::server::Acceptor;
+use rustls::{CipherSuite, NamedGroup, ServerConfig, SignatureScheme, SupportedProtocolVersion};
+
+/// A Gateway of a class that an EnvoyProxy governs, before a backend that is asked by TLS.
+const RESOURCES: &str = include_str!("backend_tls_offered/resources.yaml");
+
+/// What a client offers first.
+#[derive(Debug, PartialEq, Eq)]
+struct Offered {
+    /// With which servers of one version alone it would go on.
+    versions: Vec<&'static str>,
+    alpn: Vec<String>,
+    suites: Vec<CipherSuite>,
+    groups: Vec<NamedGroup>,
+    schemes: Vec<SignatureScheme>,
+}
+
+impl Offered {
+    /// What a ClientHello says to a server with a key of this kind; nothing if it is none.
+    fn read(bytes: &[u8], algorithm: &'static SignatureAlgorithm) -> Option<Offered> {
+        let accepted = || {
+            let mut acceptor = Acceptor::default();
+            acceptor.read_tls(&mut &*bytes).ok()?;
+            acceptor.accept().ok().flatten()
+        };
+        let first = accepted()?;
+        let hello = first.client_hello();
+        let versions = [("1.2", &rustls::version::TLS12), ("1.3", &rustls::version::TLS13)];
+        let goes_on = |version| {
+            accepted().is_some_and(|hello| hello.into_connection(server(version, algorithm)).is_ok())
+        };
+        let alpn = hello.alpn().into_iter().flatten();
+        Some(Offered {
+            versions: versions.into_iter().filter(|(_, one)| goes_on(one)).map(|(name, _)| name).collect(),
+            alpn: alpn.map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
+            // That renegotiation is known is no suite.
+            suites: hello
+                .cipher_suites()
+                .iter()
+                .copied()
+                .filter(|suite| *suite != CipherSuite::TLS_EMPTY_RENEGOTIATION_INFO_SCSV)
+                .collect(),
+            groups: hello.named_groups().unwrap_or_default().to_vec(),
+            schemes: hello.signature_schemes().to_vec(),
+        })
+    }
+}
+
+/// A server of one version.
+fn server(
+    version: &'static SupportedProtocolVersion,
+    algorithm: &'static SignatureAlgorithm,
+) -> Arc<ServerConfig> {
+    let pair = Authority::default().issue_signing(&["app.test"], algorithm);
+    let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
+    let mut config = ServerConfig::builder_with_protocol_versions(&[version])
+        .with_no_client_auth()
+        .with_single_cert(vec![pair.der], key)
+        .unwrap();
+    config.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];
+    Arc::new(config)
+}
+
+/// A backend that notes what it is offered and goes away.
+fn backend(algorithm: &'static SignatureAlgorithm) -> (u16, Receiver<Offered>) {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (tell, told) = channel();
+    thread::spawn(move || {
+        while let Ok((mut stream, _)) = listener.accept() {
+            let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
+            while let Ok(length @ 1..) = stream.read(&mut part) {
+                bytes.extend_from_slice(&part[..length]);
+                if let Some(offered) = Offered::read(&bytes, algorithm) {
+                    let _ = tell.send(offered); // nobody may listen any more
+                    break;
+                }
+            }
+        }
+    });
+    (port, told)
+}
+
+fn offered(settings: &str, algorithm: &'static SignatureAlgorithm, arguments: &[&str]) -> Offered {
+    let (backend, told) = backend(algorithm);
+    let folder = tempfile::tempdir().unwrap();
+    let (port, file) = (ports::free(), folder.path().join("all.yaml"));
+    let authority = Authority::default().pem().replace('\n', "\n    ");
+    let resources = RESOURCES
+        .replace("SETTINGS", settings)
+        .replace("AUTHORITY", &authority)
+        .replace("BACKEND_PORT", &backend.to_string())
+        .replace("LISTENED_AT", &port.to_string());
+    fs::write(&file, resources).unwrap();
+    let _running = Portcullis::run(&file, arguments);
+    let answer = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "a.test", "/").unwrap();
+    assert!(matches!(answer.status, 502 | 503), "{}", answer.status);
+    told.recv_timeout(Duration::from_secs(20)).unwrap()
+}
+
+/// Whether a suite is of TLS 1.3, whose suites are not chosen.
+fn is_of_tls13(suite: CipherSuite) -> bool {
+    suite.as_str().is_some_and(|name| name.starts_with("TLS13_"))
+}
+
+fn check(arguments: &[&str]) {
+    let newest = offered(
+        "{minVersion: '1.3', alpnProtocols: [http/1.1], ecdhCurves: [P-384], signatureAlgorithms: [ecdsa_secp384r1_sha384]}",
+        &rcgen::PKCS_ECDSA_P384_SHA384,
+        arguments,
+    );
+    assert_eq!((&*newest.versions, &*newest.alpn), (&["1.3"][..], &["http/1.1".to_owned()][..]));
+    assert_eq!(newest.groups, [NamedGroup::secp384r1]);
+    assert_eq!(newest.schemes, [SignatureScheme::ECDSA_NISTP384_SHA384]);
+
+    let older = offered(
+        "{maxVersion: '1.2', ciphers: [ECDHE-RSA-AES128-GCM-SHA256]}",
+        &rcgen::PKCS_RSA_SHA256,
+        arguments,
+    );
+    assert_eq!(older.versions, ["1.2"]);
+    let older_suites = older.suites.iter().filter(|suite| !is_of_tls13(**suite));
+    assert_eq!(older_suites.collect::<Vec<_>>(), [&CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]);
+}
+
+#[test]
+fn backends_are_offered_what_the_envoy_proxy_says() {
+    check(&[]);
+}
+
+#[test]
+fn envoy_offers_the_same() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    check(&["--envoy", envoy.to_str().unwrap()]);
+}

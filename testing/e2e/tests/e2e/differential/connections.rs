@@ -1,0 +1,102 @@
+//! What holds on both engines and shows in no single request.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpListener};
+
+use portcullis_e2e::http::{self, Connection};
+use portcullis_e2e::{Backend, manifests, ports};
+use serde_json::Value;
+
+use crate::differential::{ENVOY, NATIVE, engines};
+
+/// Behind a load balancer the client is who the PROXY header names. HTTP/1.0 needs no Host (semantics §3).
+#[test]
+fn backends_are_told_of_the_client_that_the_proxy_protocol_names() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
+    let _engines = engines(folder.path(), &envoy, &["--proxy-protocol", &port.to_string()]);
+    for ip in [NATIVE, ENVOY] {
+        let mut connection = Connection::open((ip, port).into()).unwrap();
+        connection.send(b"PROXY TCP4 192.0.2.7 192.0.2.1 5555 80\r\n").unwrap();
+        connection.send(b"GET / HTTP/1.0\r\nX-Forwarded-For: 192.0.2.66\r\n\r\n").unwrap();
+        let answer = connection.receive("GET").unwrap();
+        assert_eq!(answer.status, 200, "{ip}");
+        let seen: Value = serde_json::from_slice(&answer.body).unwrap();
+        assert_eq!(seen["headers"]["x-forwarded-for"], "192.0.2.7", "{ip}");
+    }
+}
+
+/// Semantics 2.7: a rule's retries are every request's, however many fail at once.
+#[test]
+fn many_requests_are_retried_at_once() {
+    const MANY: usize = 20;
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let retrying = manifests::http(port).replace("- backendRefs", "- retry: {codes: [500]}\n    backendRefs");
+    let service = manifests::service("a", backend.local_addr().unwrap().port());
+    fs::write(folder.path().join("all.yaml"), retrying + &service).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    std::thread::spawn(move || {
+        for status in [500, 200, 500, 200] {
+            for mut stream in backend.incoming().flatten().take(MANY).collect::<Vec<_>>() {
+                assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
+                let answer = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+                stream.write_all(answer.as_bytes()).unwrap();
+            }
+        }
+    });
+    for ip in [NATIVE, ENVOY] {
+        let ask = move || http::get((ip, port).into(), "a.test", "/").map(|answer| answer.status).ok();
+        let asking = [(); MANY].map(|()| std::thread::spawn(ask));
+        assert_eq!(asking.map(|asked| asked.join().unwrap()), [Some(200); MANY], "{ip}");
+    }
+}
+
+/// Semantics 2.7: without `retry` a connection that cannot be made is followed by one to another endpoint, and with
+/// `attempts: 0` by none, though both rules have one backend.
+#[test]
+fn an_endpoint_that_is_not_there_is_followed_by_another_unless_the_rule_says_no() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
+    let once =
+        "  - {matches: [{path: {value: /once}}], retry: {attempts: 0}, backendRefs: [{name: a, port: 80}]}\n";
+    let two =
+        manifests::service("a", backend.address.port()).replace("\"]}]", "\"]}, {addresses: [127.0.0.9]}]");
+    fs::write(folder.path().join("all.yaml"), manifests::http(port) + once + &two).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    for ip in [NATIVE, ENVOY] {
+        let status = |path| http::get((ip, port).into(), "a.test", path).unwrap().status;
+        assert_eq!((0..50).map(|_| status("/once")).find(|status| *status != 200), Some(503), "{ip}");
+        assert_eq!((0..50).map(|_| status("/")).find(|status| *status != 200), None, "{ip}");
+    }
+}
+
+/// `localhost` has an address of IPv6 too, at which nobody listens; an answer may have more fields than Envoy's usual 100.
+#[test]
+fn a_backend_is_found_by_its_name_and_may_say_much() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let route = manifests::http(port)
+        .replace("name: a, port: 80", "group: gateway.envoyproxy.io, kind: Backend, name: a");
+    let named = format!(
+        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: Backend\nmetadata: {{name: a}}\n\
+         spec: {{endpoints: [{{fqdn: {{hostname: localhost, port: {}}}}}]}}\n",
+        backend.local_addr().unwrap().port()
+    );
+    fs::write(folder.path().join("all.yaml"), route + &named).unwrap();
+    let _engines = engines(folder.path(), &envoy, &[]);
+    std::thread::spawn(move || {
+        for mut stream in backend.incoming().flatten() {
+            assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
+            write!(stream, "HTTP/1.1 204 X\r\n{}\r\n", "Set-Cookie: a=b\r\n".repeat(120)).unwrap();
+        }
+    });
+    for ip in [NATIVE, ENVOY] {
+        let answer = http::get((ip, port).into(), "a.test", "/").unwrap();
+        assert_eq!((answer.status, answer.head.matches("a=b").count()), (204, 120), "{ip}");
+    }
+}

@@ -1,0 +1,61 @@
+//! A service that is asked whether requests may pass, and filters that ask it.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::thread;
+
+use fastrand::Rng;
+use serde_json::{Value, json};
+
+use crate::differential::resources::choose;
+
+/// Mostly none, else one or two. Refusals say whose filter has asked.
+pub(crate) fn filters(random: &mut Rng, whose: &str) -> Vec<Value> {
+    let count = if random.u8(..6) == 0 { random.usize(1..3) } else { 0 };
+    (0..count).map(|_| filter(random, whose)).collect()
+}
+
+fn filter(random: &mut Rng, whose: &str) -> Value {
+    let mut some = |names: &[&str]| names.iter().copied().filter(|_| random.bool()).collect::<Value>();
+    let (seen, adopted) = (some(&["x-in", "x-seen"]), some(&["x-want", "x-seen", "authorization"]));
+    let path = format!("/{whose}/{}", choose(random, &["silent", "telling"]));
+    json!({ "type": "ExternalAuth", "externalAuth": {
+        "protocol": "HTTP",
+        "backendRef": { "name": "gate", "port": 80 },
+        "http": { "path": path, "allowedHeaders": seen, "allowedResponseHeaders": adopted },
+    }})
+}
+
+/// Starts the service; returns its port.
+pub(crate) fn start() -> u16 {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            thread::spawn(move || serve(&stream));
+        }
+    });
+    port
+}
+
+fn serve(mut stream: &TcpStream) {
+    let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+    while let Some(first) = lines.next() {
+        let fields = lines.by_ref().take_while(|line| !line.is_empty());
+        let answer = answer(&first, fields.map(|field| field.to_ascii_lowercase()).collect());
+        let _ = stream.write_all(format!("HTTP/1.1 {answer}\r\ncontent-length: 0\r\n\r\n").as_bytes());
+    }
+}
+
+/// Refuses a bad token. Under `/telling` it says what it has seen, and what some rules match on.
+fn answer(first: &str, mut fields: Vec<String>) -> String {
+    fields.retain(|field| ["authorization:", "x-in:", "x-seen:"].iter().any(|name| field.starts_with(name)));
+    fields.sort();
+    if fields.iter().any(|field| field == "authorization: bad") {
+        format!("401 Unauthorized\r\nwww-authenticate: {}", first.split('/').nth(1).unwrap())
+    } else if first.contains("/telling") {
+        format!("200 OK\r\nserver: gate\r\nx-want: 1\r\nx-seen: {first} [{}]", fields.join("; "))
+    } else {
+        "200 OK".to_owned()
+    }
+}

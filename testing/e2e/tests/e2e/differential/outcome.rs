@@ -1,0 +1,120 @@
+//! What became of a request, in so far as the engines have to agree.
+
+use std::collections::BTreeMap;
+
+use portcullis_e2e::http::Answer;
+use serde_json::Value;
+
+use crate::differential::expected::Expected;
+use crate::differential::requests::Request;
+
+/// Headers of requests that are the connection's or a random number's.
+const OWN: [&str; 2] = ["x-request-id", "x-forwarded-for"];
+/// Headers of answers on which the engines have to agree.
+const TOLD: [&str; 11] = [
+    "x-rule",
+    "www-authenticate",
+    "location",
+    "access-control-allow-origin",
+    "access-control-allow-credentials",
+    "access-control-allow-methods",
+    "access-control-allow-headers",
+    "access-control-expose-headers",
+    "access-control-max-age",
+    "x-out",
+    "x-out-more",
+];
+
+/// What became of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    /// That of HTTP, or of gRPC for a call that no backend answered; 0 without an answer.
+    pub(crate) status: u16,
+    told: BTreeMap<&'static str, Vec<String>>,
+    /// What the backend saw, if one did.
+    seen: Option<BTreeMap<String, String>>,
+}
+
+impl Outcome {
+    pub(crate) fn of(request: &Request, answer: &Answer) -> Outcome {
+        let seen: Option<Value> = serde_json::from_slice(&answer.body).ok();
+        let status = match answer.header("grpc-status") {
+            Some(status) => status.parse().unwrap(),
+            None if request.is_call() && seen.is_none() => as_grpc(answer.status),
+            None => answer.status,
+        };
+        // Envoy changes headers of its own errors as well (docs/tasks/envoy.md).
+        let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
+        let is_before_rules =
+            answer.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
+        let counts = |name: &&str| {
+            !(is_own_error && name.starts_with("x-")
+                || is_before_rules && name.starts_with("access-control-"))
+        };
+        let told = TOLD.into_iter().filter(counts).map(|name| (name, values(answer, name)));
+        Outcome {
+            status,
+            told: told.filter(|(_, values)| !values.is_empty()).collect(),
+            seen: seen.as_ref().map(self::seen),
+        }
+    }
+
+    pub(crate) fn is(&self, expected: &Expected) -> bool {
+        let has = |status: u16| self.status == status || self.status == as_grpc(status);
+        match (expected, self.told.get("x-rule")) {
+            (Expected::Closed, _) => self.status == 0,
+            (Expected::Status(status), _) => has(*status),
+            (Expected::Rule { name, .. }, Some(told)) => told.join(",") == *name,
+            (Expected::Rule { may_fail, .. }, None) => *may_fail && [401, 500, 503].into_iter().any(has),
+        }
+    }
+}
+
+/// What a status of HTTP is to a client of gRPC.
+fn as_grpc(status: u16) -> u16 {
+    match status {
+        400 => 13,
+        401 => 16,
+        404 => 12,
+        421 | 500 | 503 => 14,
+        _ => 2,
+    }
+}
+
+/// The values of a header; several fields are one list.
+fn values(answer: &Answer, name: &str) -> Vec<String> {
+    let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
+    let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
+    // Envoy tells a scheme's own port where the request names one (docs/tasks/envoy.md).
+    let value_of = |value: &str| canonical(value.trim());
+    fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
+}
+
+/// A URL without its scheme's own port (RFC 3986 §6.2.3), its host in small letters and without a dot at its end.
+fn canonical(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let authority = authority.trim_end_matches('.').replace(".:", ":").to_ascii_lowercase();
+    let own = if scheme == "https" { ":443" } else { ":80" };
+    format!("{scheme}://{}{path}", authority.strip_suffix(own).unwrap_or(&authority))
+}
+
+/// What the stand-in saw: who it is, and the request as it came.
+fn seen(echoed: &Value) -> BTreeMap<String, String> {
+    let mut seen = BTreeMap::new();
+    for part in ["service", "method", "path", "query", "host"] {
+        if let Some(text) = echoed[part].as_str() {
+            seen.insert(part.to_owned(), text.to_owned());
+        }
+    }
+    for (name, value) in echoed["headers"].as_object().into_iter().flatten() {
+        // A request without a body may say so.
+        let is_empty_body = name == "content-length" && value == "0";
+        if !OWN.contains(&name.as_str()) && !is_empty_body {
+            let fields = value.as_array().map_or_else(|| vec![value], |fields| fields.iter().collect());
+            let fields: Vec<&str> = fields.into_iter().filter_map(Value::as_str).collect();
+            seen.insert(format!("header {name}"), fields.join(",").replace(", ", ","));
+        }
+    }
+    seen
+}

@@ -1,0 +1,148 @@
+//! Resources that collide.
+
+use fastrand::Rng;
+use portcullis_e2e::{Authority, manifests, ports};
+use serde_json::{Value, json};
+
+use crate::differential::requests::SERVER_NAMES;
+use crate::differential::{gate, rules};
+
+/// Hostnames of listeners and routes, each of which covers some of the others.
+const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a.test", "*.x.a.test"];
+
+/// What stays from round to round.
+pub(crate) struct Site {
+    pub(crate) clear_port: u16,
+    pub(crate) tls_port: u16,
+    pub(crate) authority: Authority,
+    /// The certificate, and the service that is asked.
+    lasting: String,
+}
+
+/// The host that is served in one round alone.
+pub(crate) fn marker(round: usize) -> String {
+    format!("round-{round}.marker.example")
+}
+
+impl Site {
+    pub(crate) fn new() -> Site {
+        let authority = Authority::default();
+        let secret = authority.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
+        let lasting = secret + &manifests::service("gate", gate::start());
+        Site { clear_port: ports::free(), tls_port: ports::free(), authority, lasting }
+    }
+
+    /// A set of resources.
+    pub(crate) fn draw(&self, random: &mut Rng, round: usize) -> String {
+        let mut items = Vec::from(class(random));
+        let mut listeners = Vec::new();
+        let tls = json!({ "certificateRefs": [{ "name": "all" }] });
+        for alike in [
+            json!({ "protocol": "HTTP", "port": self.clear_port }),
+            json!({ "protocol": "HTTPS", "port": self.tls_port, "tls": tls }),
+        ] {
+            add_listeners(random, round, &alike, &mut listeners);
+        }
+        items.push(object("Gateway", "web", &json!({ "gatewayClassName": "any", "listeners": listeners })));
+        items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
+        items.extend(rules::SERVICES.map(service));
+        items.extend((0..random.usize(2..12)).map(|number| route(random, number, listeners.len())));
+        // Envoy finds the routes of large hosts otherwise than those of small ones.
+        for from in [0, 16, 32].into_iter().filter(|_| round % 2 == 1) {
+            let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
+            items.push(plain_route(&format!("filler-{from}"), &[], paths));
+        }
+        // With many hostnames beside these, they share virtual hosts.
+        for parent in ["test", "a.test", "x.a.test"].into_iter().filter(|_| round % 4 == 1) {
+            let hostnames: Vec<String> =
+                (0..16).map(|number| format!("{}.{parent}", label(number))).collect();
+            items.push(plain_route(&format!("hosts-{parent}"), &hostnames, ["/a/b".to_owned()]));
+        }
+        items.iter().fold(self.lasting.clone(), |all, item| format!("{all}---\n{item}\n"))
+    }
+}
+
+/// Labels of which some end in others, and some are wildcards.
+fn label(number: u8) -> String {
+    let letter = char::from(b"bxyz"[usize::from(number % 4)]);
+    format!("{}{letter}", ["", "a", "b", "*."][usize::from(number / 4)])
+}
+
+fn object(kind: &str, name: &str, spec: &Value) -> Value {
+    let version = match kind {
+        "Service" => "v1",
+        "EnvoyProxy" => "gateway.envoyproxy.io/v1alpha1",
+        _ => "gateway.networking.k8s.io/v1",
+    };
+    json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name }, "spec": spec })
+}
+
+fn class(random: &mut Rng) -> [Value; 2] {
+    let parameters = json!({ "group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "name": "p" });
+    let class = json!({ "controllerName": "portcullis.dev/gateway-controller", "parametersRef": parameters });
+    let settings = json!({ "preserveRouteOrder": random.u8(..5) == 0 });
+    [object("GatewayClass", "any", &class), object("EnvoyProxy", "p", &settings)]
+}
+
+fn hostnames(random: &mut Rng) -> Vec<&'static str> {
+    let mut hostnames: Vec<&str> = HOSTNAMES.into_iter().filter(|_| random.u8(..3) == 0).collect();
+    random.shuffle(&mut hostnames);
+    hostnames
+}
+
+/// Adds the listeners of one port.
+fn add_listeners(random: &mut Rng, round: usize, alike: &Value, listeners: &mut Vec<Value>) {
+    let marker = marker(round);
+    let hostless = (random.u8(..3) > 0).then_some(None);
+    for hostname in hostnames(random).into_iter().map(Some).chain(hostless).chain([Some(&*marker)]) {
+        let mut listener = alike.clone();
+        listener["name"] = format!("l{}", listeners.len()).into();
+        if let Some(hostname) = hostname {
+            listener["hostname"] = hostname.into();
+        }
+        let filters = gate::filters(random, "listener");
+        if !filters.is_empty() {
+            listener["filters"] = json!({ "requests": filters });
+        }
+        listeners.push(listener);
+    }
+}
+
+fn service(name: &str) -> Value {
+    object("Service", name, &json!({ "ports": [{ "port": 80 }] }))
+}
+
+fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
+    let name = format!("r{number}");
+    let of_calls = random.u8(..4) == 0;
+    let rule = if of_calls { rules::of_calls } else { rules::of_requests };
+    let rules: Vec<Value> =
+        (0..random.usize(1..5)).map(|index| rule(random, &format!("{name}/{index}"))).collect();
+    let mut parent = json!({ "name": "web" });
+    if random.u8(..4) == 0 {
+        parent["sectionName"] = format!("l{}", random.usize(..listeners)).into();
+    }
+    let hostnames = if random.bool() { hostnames(random) } else { Vec::new() };
+    let spec = json!({ "parentRefs": [parent], "hostnames": hostnames, "rules": rules });
+    let mut route = object(if of_calls { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
+    route["metadata"]["creationTimestamp"] = format!("202{}-01-01T00:00:00Z", random.u8(..3)).into();
+    route
+}
+
+/// A route with a rule for each prefix.
+fn plain_route(name: &str, hostnames: &[String], paths: impl IntoIterator<Item = String>) -> Value {
+    let rule = |(index, path): (usize, String)| {
+        json!({
+            "matches": [{ "path": { "value": path } }],
+            "filters": [rules::naming(&format!("{name}/{index}"), json!({}))],
+            "backendRefs": [{ "name": "one", "port": 80 }],
+        })
+    };
+    let rules: Value = paths.into_iter().enumerate().map(rule).collect();
+    let spec = json!({ "parentRefs": [{ "name": "web" }], "hostnames": hostnames, "rules": rules });
+    object("HTTPRoute", name, &spec)
+}
+
+pub(crate) fn choose<'c>(random: &mut Rng, choices: &[&'c str]) -> &'c str {
+    choices[random.usize(..choices.len())]
+}

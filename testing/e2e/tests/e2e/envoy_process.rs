@@ -1,0 +1,255 @@
+//! What an EnvoyProxy says of the process: how an Envoy is started by it, and how it ends.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use portcullis_e2e::program::{binary, output};
+use portcullis_e2e::{Portcullis, files, http, manifests, ports};
+
+fn resources(port: u16, settings: &str) -> String {
+    format!(
+        r"
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {{name: any}}
+spec:
+  controllerName: portcullis.dev/gateway-controller
+  parametersRef: {{group: gateway.envoyproxy.io, kind: EnvoyProxy, name: p, namespace: default}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyProxy
+metadata: {{name: p}}
+spec: {settings}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {{name: web}}
+spec:
+  gatewayClassName: any
+  listeners: [{{name: web, port: {port}, protocol: HTTP}}]
+"
+    )
+}
+
+/// Threads, arguments and log levels are the EnvoyProxy's; after the delay of its health checks it goes on for the least
+/// time, and ends.
+#[test]
+fn an_envoy_is_started_and_ends_as_its_envoy_proxy_says() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (file, log) = (folder.path().join("all.yaml"), folder.path().join("envoy.log"));
+    let settings = format!(
+        "{{concurrency: 3, extraArgs: [--log-path, {}], logging: {{level: {{default: warn, upstream: debug}}}}, \
+         shutdown: {{healthCheckFailureDelay: 500ms, minDrainDuration: 1s, drainTimeout: 9s}}}}",
+        log.display()
+    );
+    fs::write(&file, resources(ports::free(), &settings)).unwrap();
+    let mut running = Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]);
+    let metrics = running.admin_get("/metrics").unwrap().text();
+    assert!(metrics.lines().any(|line| line == "envoy_server_concurrency{} 3"), "{metrics}");
+    let said = fs::read_to_string(&log).unwrap();
+    assert!(said.contains("upstream") && !said.contains("starting main dispatch loop"), "{said}");
+    let asked = Instant::now();
+    running.terminate();
+    assert_eq!(running.wait(), Some(0));
+    let took = asked.elapsed();
+    assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
+}
+
+/// What is merged into the bootstrap and what patches of it say is there; Envoy itself takes all of it.
+#[test]
+fn an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let changes = [
+        "{type: Merge, value: \"stats_config: {stats_tags: [{tag_name: shop, fixed_value: corner}]}\"}",
+        "{type: JSONPatch, jsonPatches: [{op: add, path: /stats_config, value: {stats_tags: [{tag_name: shop, fixed_value: corner}]}}, \
+          {op: replace, jsonPath: \"$..connect_timeout\", value: 7s}, \
+          {op: copy, from: /static_resources/clusters/0/name, path: /static_resources/clusters/0/alt_stat_name}]}",
+    ];
+    for change in changes {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("all.yaml");
+        fs::write(&file, resources(ports::free(), &format!("{{bootstrap: {change}}}"))).unwrap();
+        let running = Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]);
+        let metrics = running.admin_get("/metrics").unwrap().text();
+        assert!(metrics.contains("shop=\"corner\""), "{metrics}");
+    }
+}
+
+/// The default as it is shown, given back: nothing changes, and Envoy serves with it.
+#[test]
+fn the_bootstrap_that_is_shown_is_the_default() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("all.yaml");
+    fs::write(&file, resources(ports::free(), "{ipFamily: IPv4}")).unwrap();
+    let shown = || {
+        let shown = output(["translate", "--to", "bootstrap", file.to_str().unwrap()]);
+        assert!(shown.status.success(), "{shown:?}");
+        String::from_utf8(shown.stdout).unwrap()
+    };
+    let default = shown();
+    let proxy: serde_json::Value = serde_saphyr::from_str(&default).unwrap();
+    assert_eq!(
+        (&proxy["kind"], &proxy["spec"]["bootstrap"]["type"]),
+        (&"EnvoyProxy".into(), &"Replace".into())
+    );
+    fs::write(&file, resources(ports::free(), &proxy["spec"].to_string())).unwrap();
+    assert_eq!(shown(), default);
+    drop(Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]));
+}
+
+/// Who reads to the end of an answer that says `connection: close` has it soon, though Envoy began to end meanwhile
+/// (RFC 9112, section 9.6: the server closes after the last answer).
+#[test]
+fn an_answer_of_an_envoy_that_ends_is_followed_by_the_close() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (asked, is_asked) = mpsc::channel();
+    let (answer, may_answer) = mpsc::channel();
+    let backend = waiting_backend(asked, may_answer);
+    let folder = tempfile::tempdir().unwrap();
+    let (file, port) = (folder.path().join("all.yaml"), ports::free());
+    fs::write(&file, manifests::http(port) + &manifests::service("a", backend)).unwrap();
+    let running = Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap(), "--drain-timeout", "20s"]);
+    let address = (Ipv4Addr::LOCALHOST, port).into();
+
+    let mut client = TcpStream::connect(address).unwrap();
+    client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    client.write_all(b"GET /slow HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
+    is_asked.recv_timeout(Duration::from_secs(10)).unwrap();
+    running.terminate();
+    while http::get(address, "a", "/").unwrap().header("connection") != Some("close") {}
+    answer.send(()).unwrap();
+    let begin = Instant::now();
+    let mut all = String::new();
+    client.read_to_string(&mut all).unwrap();
+    assert!(all.starts_with("HTTP/1.1 200 OK\r\n") && all.ends_with("\r\n\r\nok"), "{all}");
+    assert!(begin.elapsed() < Duration::from_secs(4), "{:?}", begin.elapsed());
+}
+
+/// A backend that answers; to `/slow` only when it may, and after it has said that it was asked. Returns its port.
+fn waiting_backend(asked: Sender<()>, may_answer: Receiver<()>) -> u16 {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let (slow, waits) = mpsc::channel::<TcpStream>();
+    thread::spawn(move || {
+        while let Ok(mut stream) = waits.recv() {
+            asked.send(()).unwrap();
+            if may_answer.recv().is_ok() {
+                stream.write_all(ANSWER).unwrap();
+            }
+        }
+    });
+    thread::spawn(move || {
+        for stream in listener.incoming().map_while(Result::ok) {
+            let slow = slow.clone();
+            thread::spawn(move || serve(stream, &slow));
+        }
+    });
+    port
+}
+
+const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
+
+fn serve(mut stream: TcpStream, slow: &Sender<TcpStream>) {
+    let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok);
+    while let Some(request) = lines.next() {
+        if lines.by_ref().find(String::is_empty).is_none() {
+            return;
+        }
+        if request.starts_with("GET /slow ") {
+            slow.send(stream.try_clone().unwrap()).unwrap();
+        } else if stream.write_all(ANSWER).is_err() {
+            return;
+        }
+    }
+}
+
+/// `run --envoy` whose standard output is a pipe that the test may read.
+struct Piped(Child);
+
+impl Piped {
+    fn start(file: &std::path::Path, envoy: &std::path::Path) -> Piped {
+        let mut command = Command::new(binary());
+        command.arg("run").arg(file).arg("--envoy").arg(envoy);
+        command.args(["--echo", "--workers", "1", "--bind", "127.0.0.1", "--admin", "off"]);
+        Piped(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap())
+    }
+
+    fn terminate(&self) {
+        assert!(Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status().unwrap().success());
+    }
+}
+
+impl Drop for Piped {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Settings that log in a format to some files, with more arguments, and end without delay.
+fn logging(format: &str, paths: &[&str], arguments: &str) -> String {
+    let sinks: Vec<_> = paths.iter().map(|path| format!("{{type: File, file: {{path: {path}}}}}")).collect();
+    format!(
+        "{{extraArgs: [--file-flush-interval-msec, '10'{arguments}], shutdown: {{minDrainDuration: 0s}}, \
+         telemetry: {{accessLog: {{settings: [{{format: {format}, sinks: [{}]}}]}}}}}}",
+        sinks.join(", ")
+    )
+}
+
+fn await_status(port: u16, path: &str, status: u16) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !http::get((Ipv4Addr::LOCALHOST, port).into(), "a.test", path).is_ok_and(|got| got.status == status)
+    {
+        assert!(Instant::now() < end, "no {status}");
+        thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
+    }
+}
+
+/// Nobody reads the FIFOs of Envoy's log and access log, nor standard output, which gets ten times what a pipe holds.
+#[test]
+fn logs_that_nobody_reads_stop_no_reload_and_no_shutdown() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let [file, own, access] = ["all.yaml", "own.fifo", "access.fifo"].map(|name| folder.path().join(name));
+    assert!(Command::new("mkfifo").args([&own, &access]).status().unwrap().success());
+    let paths = [access.to_str().unwrap(), "/dev/stdout"];
+    let settings =
+        logging("{type: Text, text: '%REQ(:PATH)%'}", &paths, &format!(", --log-path, {}", own.display()));
+    fs::write(&file, resources(port, &settings)).unwrap();
+    let mut running = Piped::start(&file, &envoy);
+    (0..20).for_each(|_| await_status(port, &"/a".repeat(16_384), 404));
+    files::replace(&file, &(resources(port, &settings) + manifests::ROUTE + manifests::SERVICE));
+    await_status(port, "/", 200);
+    running.terminate();
+    assert_eq!(running.0.wait().unwrap().code(), Some(0));
+}
+
+/// Standard output has nothing but the lines of the log, up to the last, and each value is escaped once.
+#[test]
+fn a_json_log_on_standard_output_is_only_json() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let file = folder.path().join("all.yaml");
+    let format = r#"{type: JSON, json: {alone: '%REQ(X-SAID)%', 'with"text': '"\ %REQ(X-SAID)%'}}"#;
+    let all = resources(port, &logging(format, &["/dev/stdout"], "")) + manifests::ROUTE + manifests::SERVICE;
+    fs::write(&file, all).unwrap();
+    let mut running = Piped::start(&file, &envoy);
+    await_status(port, "/", 200);
+    let said = "a\"b\\c\té";
+    let mut connection = http::Connection::open((Ipv4Addr::LOCALHOST, port).into()).unwrap();
+    connection.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {said}\r\n\r\n").as_bytes()).unwrap();
+    assert_eq!(connection.receive("GET").unwrap().status, 200);
+    drop(connection);
+    running.terminate();
+    let lines = BufReader::new(running.0.stdout.take().unwrap()).lines();
+    let lines: Vec<serde_json::Value> =
+        lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
+    assert_eq!(lines.last(), Some(&serde_json::json!({"alone": said, "with\"text": format!("\"\\ {said}")})));
+}

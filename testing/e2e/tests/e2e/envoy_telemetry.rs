@@ -1,0 +1,233 @@
+//! What EnvoyProxies ask of Envoys alone: the order of filters, metrics, traces and logs that are sent.
+
+use std::fs;
+use std::process::Command;
+
+use portcullis_e2e::governed::{self, Governed, tracing};
+use portcullis_e2e::program::output;
+use portcullis_e2e::{Collector, http};
+
+/// Nothing where no Envoy can be had.
+fn by_envoy(settings: &str, others: &str) -> Option<Governed> {
+    Some(Governed::by(Some(&portcullis_envoy::for_test()?), settings, others))
+}
+
+/// Calls that a service refuses are counted by service and method only where counting comes before asking.
+#[test]
+fn filters_are_where_they_are_moved() {
+    let counts = "telemetry: {metrics: {enableGRPCStats: true}}";
+    let moved = "filterOrder: [{name: envoy.filters.http.grpc_stats, before: envoy.filters.http.ext_authz}]";
+    let refused = "envoy_grpc_bridge_service=\"shop_Refused\"";
+    for (settings, is_counted) in [(format!("{{{counts}}}"), false), (format!("{{{counts}, {moved}}}"), true)]
+    {
+        let Some(world) = by_envoy(&settings, "") else { return };
+        let call = "Content-Type: application/grpc\r\n";
+        assert_eq!(world.asked("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
+        let metrics = world.metrics_with("envoy_cluster_ext_authz_error{");
+        assert_eq!(metrics.contains(refused), is_counted, "{settings}: {metrics}");
+    }
+}
+
+/// Each kind of statistics is there where it is asked for, and nowhere else.
+#[test]
+fn statistics_are_those_that_are_asked_for() {
+    let kinds = [
+        ("enableVirtualHostStats", "envoy_vhost_vcluster_upstream_rq"),
+        ("enablePerEndpointStats", "envoy_cluster_endpoint_rq_total"),
+        ("enableRequestResponseSizesStats", "envoy_cluster_upstream_rq_headers_size"),
+    ];
+    for (chosen, _) in kinds {
+        let Some(world) = by_envoy(&format!("{{telemetry: {{metrics: {{{chosen}: true}}}}}}"), "") else {
+            return;
+        };
+        assert_eq!(world.asked("/x", "").status, 200);
+        for (kind, metric) in kinds {
+            if kind == chosen {
+                world.metrics_with(metric);
+            } else {
+                assert!(!world.metrics().contains(metric), "{chosen}: {metric}");
+            }
+        }
+    }
+}
+
+/// What is chosen is kept, and what is needed; the rest is not.
+#[test]
+fn metrics_are_those_that_are_chosen() {
+    let settings = "{telemetry: {metrics: {matches: [{type: Prefix, value: http.http.}, {type: RegularExpression, \
+                    value: \"server\\\\.(live|state)\"}]}}}";
+    let Some(world) = by_envoy(settings, "") else { return };
+    assert_eq!(world.asked("/x", "").status, 200);
+    let metrics = world.metrics_with("envoy_http_downstream_rq_total{");
+    for (metric, is_kept) in [
+        ("envoy_server_live{", true),
+        ("envoy_cluster_membership_healthy{", true),
+        ("envoy_server_uptime{", false),
+        ("envoy_cluster_upstream_rq_total{", false),
+    ] {
+        assert_eq!(metrics.contains(metric), is_kept, "{metric}: {metrics}");
+    }
+}
+
+/// Metrics are compressed for those who take it, and told to nobody where they are disabled. Health is told anyway. Our own
+/// data plane does the same, with gzip.
+#[test]
+fn metrics_are_told_as_is_said() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (ours, envoy) = (None, Some(&*envoy));
+    for (engine, kind, coding) in [
+        (ours, "Gzip, gzip: {}", "gzip"),
+        (envoy, "Gzip, gzip: {}", "gzip"),
+        (envoy, "Brotli, brotli: {}", "br"),
+        (envoy, "Zstd, zstd: {}", "zstd"),
+    ] {
+        let settings = format!(
+            "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"
+        );
+        let world = Governed::by(engine, &settings, "");
+        let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
+        let url = format!("http://{}/metrics", world.running.admin);
+        let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
+        let told = String::from_utf8(curl.unwrap().stdout).unwrap();
+        assert!(told.contains(&format!("content-encoding: {coding}\r\n")) && told.contains(metric), "{told}");
+        assert!(world.metrics().contains(metric));
+    }
+    for engine in [ours, envoy] {
+        let world = Governed::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
+        let status = |path| world.running.admin_get(path).unwrap().status;
+        assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
+    }
+}
+
+/// By Zipkin's, in JSON, with identifiers as wide as is said, and a span of their own for attempts.
+#[test]
+fn spans_go_to_zipkin() {
+    let collector = Collector::http();
+    let settings =
+        tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
+    world.ask_often("/x", "");
+    let told = collector.until(|told| told.path == "/api/v2/spans" && told.says("\"SERVER\""));
+    let spans: serde_json::Value = serde_json::from_slice(&told.last().unwrap().body).unwrap();
+    assert_eq!(spans[0]["traceId"].as_str().map(str::len), Some(32), "{spans}");
+    assert!(spans.as_array().unwrap().iter().all(|span| span.get("shared").is_none()), "{spans}");
+}
+
+/// By Datadog's.
+#[test]
+fn spans_go_to_datadog() {
+    let collector = Collector::http();
+    let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
+    world.ask_often("/x", "");
+    let told = collector.until(|told| told.path.ends_with("/traces") && told.says("for /x"));
+    assert!(told.last().unwrap().says("shop"));
+}
+
+/// What an Envoy gets of it can be shown.
+#[test]
+fn what_is_asked_of_an_envoy_can_be_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("all.yaml");
+    let collector = Collector::grpc();
+    let traced = tracing(
+        "type: OpenTelemetry, openTelemetry: {resourceAttributes: {a: b}, sampler: {type: ParentBasedTraceIdRatio}}",
+        "tags: {asked: \"%REQ(:PATH)%\"}",
+    );
+    let backend = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
+    let more = format!(
+        "{{telemetry: {{requestID: {{tracing: Pack}}, metrics: {{enableGRPCStats: true}}, accessLog: {{settings: [{{matches: \
+         [\"true\"], sinks: [{{type: ALS, als: {{type: HTTP, {backend}, http: {{responseHeaders: [x-told], responseTrailers: [x-sum]}}}}}}, {{type: OpenTelemetry, openTelemetry: {{{backend}}}}}]}}]}}, "
+    );
+    let settings = traced.replace("{telemetry: {", &more);
+    let resources = governed::resources(&settings, 8080);
+    fs::write(&file, resources + &collector.backend("collector")).unwrap();
+    let shown = output(["translate", "--to", "xds", file.to_str().unwrap()]);
+    let text = String::from_utf8_lossy(&shown.stdout).into_owned();
+    assert!(shown.status.success(), "{shown:?}");
+    for name in [
+        "trace_id_ratio_based",
+        "resource_detectors.static_config",
+        "envoy.access_loggers.http_grpc",
+        "additional_response_headers_to_log",
+        "additional_response_trailers_to_log",
+        "envoy.access_loggers.open_telemetry",
+        "UuidRequestIdConfig",
+        "envoy.filters.http.grpc_stats",
+    ] {
+        assert!(text.contains(name), "{name} is not in {text}");
+    }
+}
+
+/// While nobody can be told, requests are served.
+#[test]
+fn a_collector_that_is_not_there_breaks_nothing() {
+    let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
+    world.ask_often("/x", "");
+}
+
+/// The identifier of a traced request says so in its fifteenth character, if it shall; whether a request is traced follows
+/// from its identifier and the shares, if it shall, and else every one is.
+#[test]
+fn identifiers_say_and_decide_whether_requests_are_traced() {
+    for (chosen, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
+        let answer = traced_as(chosen, "", None);
+        let Some(answer) = answer else { return };
+        let answer: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        let identifier = answer["headers"]["x-request-id"].as_str().unwrap();
+        assert_eq!(identifier.chars().nth(14), Some(mark), "{chosen}: {identifier}");
+    }
+    for chosen in ["Pack", "Disable"] {
+        traced_as(chosen, "samplingRate: 0", Some("GET"));
+    }
+}
+
+/// Asks where identifiers are used like this, until a collector is told, if it is to be told.
+fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Answer> {
+    let collector = Collector::grpc();
+    let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");
+    let settings = tracing("type: OpenTelemetry", shares).replace("{telemetry: {", &identified);
+    let world = by_envoy(&settings, &collector.backend("collector"))?;
+    world.ask_often("/x", "");
+    if let Some(text) = told {
+        let _ = collector.until(|told| told.says(text));
+    }
+    Some(world.asked("/x", ""))
+}
+
+/// Logs are sent to services by both protocols, where their conditions hold.
+#[test]
+fn access_logs_are_sent_to_services() {
+    let collector = Collector::grpc();
+    let backend = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
+    let settings = format!(
+        "{{telemetry: {{accessLog: {{settings: [\
+           {{matches: [\"response.code == 404\"], sinks: [{{type: ALS, als: {{type: HTTP, logName: shop-log, {backend}, \
+             http: {{requestHeaders: [x-who]}}}}}}]}}, \
+           {{type: Listener, sinks: [{{type: ALS, als: {{type: TCP, {backend}}}}}]}}, \
+           {{format: {{text: \"asked for %REQ(:PATH)%\", json: {{status: \"got %RESPONSE_CODE%\"}}}}, \
+             sinks: [{{type: OpenTelemetry, openTelemetry: {{{backend}, headers: [{{name: x-key, value: k1}}], \
+             resourceAttributes: {{region: north}}}}}}]}}]}}}}}}"
+    );
+    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
+    assert_eq!(world.asked("/x", "X-Who: somebody\r\n").status, 200);
+    assert_eq!(world.asked("/none", "X-Who: stranger\r\n").status, 404);
+    let of_envoy = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";
+    let of_records = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+    let mut wanted = [
+        (of_envoy, "shop-log", "stranger"),
+        (of_envoy, "default/p", "127.0.0.1"),
+        (of_records, "asked for /none", "got 404"),
+    ]
+    .to_vec();
+    let left = std::cell::RefCell::new(&mut wanted);
+    let told = collector.until(|told| {
+        let mut left = left.borrow_mut();
+        left.retain(|(path, one, other)| !(told.path == *path && told.says(one) && told.says(other)));
+        left.is_empty()
+    });
+    let of_shop: Vec<_> = told.iter().filter(|told| told.says("shop-log")).collect();
+    assert!(of_shop.iter().all(|told| !told.says("somebody")), "only failures are sent");
+    let records: Vec<_> = told.iter().filter(|told| told.path == of_records).collect();
+    assert!(records.iter().all(|told| told.says("north") && told.headers.contains("x-key: k1\n")));
+}

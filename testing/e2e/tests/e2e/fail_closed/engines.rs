@@ -1,0 +1,149 @@
+//! A sample of the corruptions, through running engines and real reloads.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portcullis_e2e::http::Connection;
+use portcullis_e2e::{Portcullis, files, manifests, ports};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tempfile::TempDir;
+
+use crate::fail_closed::corruption::Corruption;
+use crate::fail_closed::model::Resolution;
+use crate::fail_closed::world::{Guard, Probe, Site, World};
+
+/// Seeds that each engine is given.
+const SAMPLE: u64 = 40;
+
+/// A process that follows a folder. Its own Gateway `web` tells which version of the files is served.
+pub(crate) struct Running {
+    pub(crate) site: Site,
+    folder: TempDir,
+    marker: Probe,
+    version: u32,
+    _process: Portcullis,
+}
+
+impl Running {
+    pub(crate) fn start(envoy: Option<&Path>) -> Running {
+        let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+        std::fs::write(folder.path().join("all.yaml"), manifests::http(port)).unwrap();
+        let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
+        let process = Portcullis::run(folder.path(), ["--workers", "1"].into_iter().chain(envoy));
+        let marker =
+            Probe { port, is_tls: false, host: "marker.test", path: "/", needs_backend_floor: false };
+        Running { site: Site::new(), folder, marker, version: 0, _process: process }
+    }
+
+    /// Replaces the configuration, and waits until its routes are served.
+    pub(crate) fn serve(&mut self, text: &str) {
+        self.version += 1;
+        let redirect = format!(
+            "filters: [{{type: RequestRedirect, requestRedirect: {{hostname: v{}.test}}}}]",
+            self.version
+        );
+        let marker =
+            manifests::http(self.marker.port).replace("backendRefs: [{name: a, port: 80}]", &redirect);
+        files::replace(&self.folder.path().join("all.yaml"), &(marker + text));
+        let location = format!("//v{}.test", self.version);
+        let is_served = || self.send(&self.marker).is_ok_and(|response| response.head.contains(&location));
+        eventually("the reload", is_served);
+    }
+
+    /// Writes another file, which [`Running::serve`] leaves alone.
+    pub(crate) fn write(&self, name: &str, text: &str) {
+        files::replace(&self.folder.path().join(name), text);
+    }
+
+    pub(crate) fn send(&self, probe: &Probe) -> io::Result<portcullis_e2e::http::Answer> {
+        let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, probe.port)))?;
+        stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+        let request = format!("GET {} HTTP/1.1\r\nHost: {}\r\nx-team: a\r\n\r\n", probe.path, probe.host);
+        if !probe.is_tls {
+            return exchange(Connection::over(stream), &request);
+        }
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(self.site.authority.pem().as_bytes()).unwrap()).unwrap();
+        let config = ClientConfig::builder_with_protocol_versions(&[&rustls::version::TLS12]);
+        let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
+        let session = ClientConnection::new(config, ServerName::try_from(probe.host).unwrap()).unwrap();
+        exchange(Connection::over(StreamOwned::new(session, stream)), &request)
+    }
+
+    fn reaches(&self, probe: &Probe) -> bool {
+        self.send(probe).is_ok_and(|response| response.body == b"app")
+    }
+
+    /// Serves a text that has no earlier version, and checks that the engine does what its model says.
+    fn add(&mut self, world: &World, text: &str, what: &str) {
+        self.serve(text);
+        let resolution = Resolution::of(text);
+        // An engine takes each port in its own time.
+        for probe in
+            [&world.open, &world.covered, &Probe { host: "www.test", path: "/", ..world.covered.clone() }]
+        {
+            if resolution.reaches(probe) {
+                eventually(&format!("{what}: {probe:?}"), || self.reaches(probe));
+            } else if resolution.binds(probe) {
+                eventually(what, || TcpStream::connect((Ipv4Addr::LOCALHOST, probe.port)).is_ok());
+            }
+        }
+        assert_eq!(self.reaches(&world.covered), resolution.reaches(&world.covered), "{what}");
+    }
+}
+
+fn exchange<S: io::Read + io::Write>(
+    mut connection: Connection<S>,
+    request: &str,
+) -> io::Result<portcullis_e2e::http::Answer> {
+    connection.send(request.as_bytes())?;
+    connection.receive("GET")
+}
+
+/// Reloads have no event that a client could wait for.
+pub(crate) fn eventually(what: &str, holds: impl Fn() -> bool) {
+    let end = Instant::now() + Duration::from_secs(30);
+    while !holds() {
+        assert!(Instant::now() < end, "not within 30 s: {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Half of the corruptions come as new objects, half as edits of good ones. The backend speaks plaintext, so floors for
+/// backends are left to the model and to `backend_tls_offered`.
+fn sample(envoy: Option<&Path>) {
+    let mut running = Running::start(envoy);
+    for seed in 0..SAMPLE {
+        let world = World::random(&running.site, seed, [ports::free(), ports::free()]);
+        if world.guard == Guard::BackendFloor {
+            continue;
+        }
+        let corruption = Corruption::random(&world, seed);
+        let what = format!("seed {seed}: {corruption}");
+        if seed < SAMPLE / 2 {
+            running.add(&world, &corruption.text, &what);
+        } else {
+            running.add(&world, &world.text(), &what);
+            running.serve(&corruption.text);
+        }
+        let is_excused = corruption.excuse(&Resolution::of(&corruption.text)).is_some();
+        assert!(is_excused || !running.reaches(&world.covered), "{what}");
+        running.serve("");
+    }
+}
+
+#[test]
+fn the_native_engine_serves_no_covered_request_unprotected() {
+    sample(None);
+}
+
+#[test]
+fn envoy_serves_no_covered_request_unprotected() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    sample(Some(&envoy));
+}

@@ -1,0 +1,34 @@
+//! End-to-end tests of the `portcullis` binary with both engines.
+//!
+//! Long and timing-sensitive suites, and those that need further programs, are in `tests/extended`.
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
+
+mod access_logs;
+mod backend_tls_offered;
+mod commands;
+mod differential;
+mod envoy_accepts;
+mod envoy_process;
+mod envoy_refusals;
+mod envoy_telemetry;
+mod explain;
+mod explain_corpus;
+mod fail_closed;
+mod grpc;
+mod log;
+mod manifests_in_use;
+mod open_telemetry;
+mod output;
+mod proxy;
+mod readme;
+mod run;
+mod takeover;
+mod takeover_http3;
+mod tls_options;

@@ -1,0 +1,233 @@
+//! Manifests as people have them are served by both engines, or `check`, `explain` and the log name the true cause.
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use portcullis_e2e::certificates::Authority;
+use portcullis_e2e::files::replace;
+use portcullis_e2e::http::{self, Connection};
+use portcullis_e2e::{Backend, Portcullis, manifests, ports, program};
+use rustls::pki_types::ServerName;
+use rustls::{ClientConnection, StreamOwned};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const API: &str = "apiVersion: gateway.networking.k8s.io/v1";
+
+/// A folder of manifests, and a log beside it.
+struct Folder(TempDir);
+
+impl Folder {
+    fn with(text: &str) -> Folder {
+        let folder = Folder(tempfile::tempdir().unwrap());
+        fs::create_dir(folder.served()).unwrap();
+        folder.write("all.yaml", text);
+        folder
+    }
+
+    fn served(&self) -> PathBuf {
+        self.0.path().join("served")
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        replace(&self.served().join(name), text);
+    }
+
+    fn run(&self, envoy: Option<&PathBuf>) -> Portcullis {
+        let served = self.served();
+        let mut arguments = vec!["run", served.to_str().unwrap(), "--bind", "127.0.0.1"];
+        arguments.extend(envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]));
+        let mut program = Portcullis::begin(&self.0.path().join("log"), arguments);
+        program.wait_until_ready();
+        program
+    }
+
+    fn await_log(&self, text: &str) {
+        let end = Instant::now() + Duration::from_secs(20);
+        let log = || fs::read_to_string(self.0.path().join("log")).unwrap();
+        while !log().lines().any(|line| line.contains("WARN") && line.contains(text)) {
+            assert!(Instant::now() < end, "no warning with {text:?}: {}", log());
+            std::thread::sleep(Duration::from_millis(5)); // a line in a file is no event
+        }
+    }
+
+    /// The exit code and JSON output of a command that takes the folder as its last argument.
+    fn json(&self, arguments: &[&str]) -> (i32, Value) {
+        let output = program::output([arguments, &[self.served().to_str().unwrap(), "-o", "json"]].concat());
+        (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap())
+    }
+
+    /// The exit code of `check`, and its errors and warnings as `code: message`.
+    fn check(&self, options: &[&str]) -> (i32, Vec<String>) {
+        let (code, said) = self.json(&[&["check"], options].concat());
+        let found =
+            said["diagnostics"].as_array().unwrap().iter().filter(|found| found["severity"] != "info");
+        let line = |found: &Value| {
+            format!("{}: {}", found["code"].as_str().unwrap(), found["message"].as_str().unwrap())
+        };
+        (code, found.map(line).collect())
+    }
+}
+
+/// The native engine, and Envoy where there is one.
+fn engines() -> Vec<Option<PathBuf>> {
+    [None].into_iter().chain(portcullis_envoy::for_test().map(Some)).collect()
+}
+
+fn loopback(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+fn secret(chain: &str, key: &str) -> String {
+    let (chain, key) = (STANDARD.encode(chain), STANDARD.encode(key));
+    format!(
+        "---\napiVersion: v1\nkind: Secret\nmetadata: {{name: site}}\ndata: {{tls.crt: {chain}, tls.key: {key}}}\n"
+    )
+}
+
+#[test]
+fn an_earlier_session_shape_and_a_backend_with_ws_and_wss_are_served() {
+    let backend = Backend::named("a");
+    for engine in engines() {
+        let port = ports::free();
+        let gateway = manifests::gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}"));
+        let folder = Folder::with(&format!(
+            "{gateway}---
+{API}
+kind: HTTPRoute
+metadata: {{name: cart}}
+spec:
+  parentRefs: [{{name: web}}]
+  rules:
+  - sessionPersistence: {{type: Cookie, sessionName: cart}}
+    filters: [{{type: ResponseHeaderModifier, responseHeaderModifier: {{set: [{{name: x-policy, value: 'a;  b'}}]}}}}]
+    backendRefs: [{{group: gateway.envoyproxy.io, kind: Backend, name: chat}}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {{name: chat}}
+spec:
+  appProtocols: [gateway.envoyproxy.io/ws, gateway.envoyproxy.io/wss]
+  endpoints: [{{ip: {{address: 127.0.0.1, port: {}}}}}]
+",
+            backend.address.port()
+        ));
+        assert_eq!(folder.check(&[]), (0, vec![]));
+        let _running = folder.run(engine.as_ref());
+        let response = http::get(loopback(port), "a.test", "/").unwrap();
+        assert_eq!((response.status, response.header("x-policy")), (200, Some("a;  b")), "{engine:?}");
+    }
+}
+
+#[test]
+fn a_tcp_route_is_served_behind_terminated_tls_with_a_chain_that_was_pasted_together() {
+    let (backend, authority) = (Backend::named("a"), Authority::default());
+    let pair = authority.issue(&["a.test", "127.0.0.1"]);
+    let chain = format!("\u{feff}{}{}", pair.certificate.trim_end(), authority.pem());
+    for engine in engines() {
+        let port = ports::free();
+        let gateway = manifests::gateway(&format!(
+            "{{name: queue, protocol: TLS, port: {port}, tls: {{mode: Terminate, certificateRefs: [{{name: site}}]}}, \
+             allowedRoutes: {{kinds: [{{kind: TCPRoute}}]}}}}"
+        ));
+        let route = manifests::ROUTE.replace("HTTPRoute", "TCPRoute");
+        let service = manifests::service("a", backend.address.port());
+        let folder = Folder::with(&format!("{gateway}{route}{service}{}", secret(&chain, &pair.key)));
+        assert_eq!(folder.check(&[]), (0, vec![]));
+        let _running = folder.run(engine.as_ref());
+        // To an address a client sends no server name.
+        for name in ["a.test", "127.0.0.1"] {
+            let mut tls =
+                ClientConnection::new(authority.client(&[]), ServerName::try_from(name).unwrap()).unwrap();
+            let mut socket = TcpStream::connect(loopback(port)).unwrap();
+            tls.complete_io(&mut socket).unwrap();
+            assert_eq!(tls.peer_certificates().unwrap().len(), 2, "{engine:?} {name}");
+            let response = Connection::over(StreamOwned::new(tls, socket)).get("a.test", "/").unwrap();
+            assert_eq!(response.status, 200, "{engine:?} {name}");
+        }
+    }
+}
+
+#[test]
+fn a_p521_certificate_is_rejected_with_its_cause() {
+    let pair = Authority::default().issue_signing(&["a.test"], &rcgen::PKCS_ECDSA_P521_SHA512);
+    let gateway = manifests::gateway(
+        "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: site}]}}",
+    );
+    let folder = Folder::with(&format!("{gateway}{}", secret(&pair.certificate, &pair.key)));
+    let expected = "PC0601: Secret default/site cannot be used: listeners do not support ECDSA P-521 keys";
+    assert_eq!(folder.check(&[]), (1, vec![expected.to_owned()]));
+    assert_eq!(folder.check(&["--envoy"]), (1, vec![expected.to_owned()]));
+}
+
+fn policy(kind: &str, target_kind: &str, target: &str) -> String {
+    format!(
+        "---\napiVersion: example.com/v1\nkind: {kind}\nmetadata: {{name: p}}\n\
+         spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: {target_kind}, name: {target}}}]}}\n"
+    )
+}
+
+#[test]
+fn a_policy_that_is_not_read_is_a_warning_at_the_start_and_after_a_reload() {
+    let no_effect = |kind: &str, target: &str| {
+        format!("{kind} of group example.com is not read, so it has no effect on {target}")
+    };
+    for engine in engines() {
+        let policies = policy("Deny", "Gateway", "web") + &policy("Early", "HTTPRoute", "later");
+        let folder = Folder::with(&(manifests::served(ports::free()) + &policies));
+        let at_start = no_effect("Deny", "Gateway/default/web");
+        assert_eq!(folder.check(&[]), (0, vec![format!("PC0261: {at_start}")]));
+        let _running = folder.run(engine.as_ref());
+        folder.await_log(&at_start);
+        folder.write("policy.yaml", &policy("Password", "HTTPRoute", "r"));
+        folder.await_log(&no_effect("Password", "HTTPRoute/default/r"));
+        folder.write("route.yaml", &manifests::ROUTE.replace("name: r", "name: later"));
+        folder.await_log(&no_effect("Early", "HTTPRoute/default/later"));
+    }
+}
+
+#[test]
+fn check_and_explain_say_that_nothing_serves_a_route_on_a_rejected_listener_set() {
+    let set = format!(
+        "---\n{API}\nkind: ListenerSet\nmetadata: {{name: more}}\n\
+         spec: {{parentRef: {{name: web}}, listeners: [{{name: extra, protocol: HTTP, port: 81}}]}}\n"
+    );
+    let folder = Folder::with(
+        &(manifests::served(80).replace("[{name: web}]", "[{kind: ListenerSet, name: more}]") + &set),
+    );
+    let message = "nothing serves the route through ListenerSet default/more (listener extra: the ListenerSet is not accepted)";
+    let (code, found) = folder.check(&[]);
+    assert_eq!((code, found.len(), &found[0]), (1, 2, &format!("PC0405: {message}")));
+    let not_served = |url| folder.json(&["explain", url, "--from"]).1["notServed"].clone();
+    assert_eq!(
+        not_served("http://a.test:81/"),
+        json!([{"route": "HTTPRoute/default/r", "message": message}])
+    );
+    assert_eq!(not_served("http://a.test/"), Value::Null);
+}
+
+#[test]
+fn two_gateways_on_a_port_collide_in_files_and_not_in_a_cluster() {
+    let second = format!(
+        "---\n{API}\nkind: Gateway\nmetadata: {{name: younger}}\n\
+         spec: {{gatewayClassName: portcullis, listeners: [{{name: http, protocol: HTTP, port: 80}}]}}\n"
+    );
+    let folder = Folder::with(&(manifests::served(80) + &second));
+    let expected = "PC0326: an older Gateway at the same address serves this port and hostname: default/web";
+    assert_eq!(folder.check(&[]), (1, vec![expected.to_owned()]));
+    assert_eq!(folder.check(&["--for", "cluster"]), (0, vec![]));
+    assert_eq!(folder.check(&["--for", "cluster", "--envoy"]), (0, vec![]));
+}
+
+#[test]
+fn an_ingress_is_named_in_check_and_in_the_log() {
+    let folder = Folder::with("apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: app}\n");
+    let message = "Ingress is not read: Portcullis implements the Gateway API only";
+    assert_eq!(folder.check(&[]), (0, vec![format!("PC0262: {message}")]));
+    let _running = folder.run(None);
+    folder.await_log(message);
+}

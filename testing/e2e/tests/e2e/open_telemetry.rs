@@ -1,0 +1,229 @@
+//! What an EnvoyProxy has told by OpenTelemetry's protocol is the same from both engines.
+
+mod message;
+
+use std::time::SystemTime;
+
+use portcullis_e2e::governed::{COLLECTOR, Governed, tracing};
+use portcullis_e2e::{Collector, Told, http, manifests, ports};
+
+use message::Message;
+
+/// Where a call has its records, spans or metrics, and what it says of the proxy.
+const ITEMS: &[u64] = &[1, 2, 2];
+const RESOURCE: &[u64] = &[1, 1, 1];
+/// Fields of `Span`.
+const TRACE_ID: &[u64] = &[1];
+const SPAN_ID: &[u64] = &[2];
+const PARENT: &[u64] = &[4];
+const NAME: &[u64] = &[5];
+const KIND: &[u64] = &[6];
+const TAGS: &[u64] = &[9];
+
+/// What every sink here says beside where it is.
+const SAID: &str = "headers: [{name: X-Key, value: k1}], resourceAttributes: {region: north}";
+const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+const CALLER: &str = "b7ad6b7169203331";
+
+/// Our own data plane and then Envoy, each with a collector.
+fn engines(settings: &str) -> impl Iterator<Item = (Governed, Collector)> {
+    std::iter::once(None).chain(portcullis_envoy::for_test().map(Some)).map(move |envoy| {
+        println!("served by {envoy:?}");
+        let collector = Collector::grpc();
+        (Governed::by(envoy.as_deref(), settings, &collector.backend("collector")), collector)
+    })
+}
+
+/// The call that tells of an item which is wanted, and all items until then.
+fn until(collector: &Collector, wanted: impl Fn(&Message) -> bool) -> (Told, Vec<Message>) {
+    let mut calls = collector.until(|call| Message::of(call).all(ITEMS).iter().any(&wanted));
+    let items = calls.iter().flat_map(|call| Message::of(call).all(ITEMS)).collect();
+    (calls.pop().unwrap(), items)
+}
+
+fn assert_as_said(call: &Told, service: &str) {
+    assert_eq!(call.path, format!("/opentelemetry.proto.collector.{service}/Export"));
+    assert!(call.headers.contains("x-key: k1\n"), "{}", call.headers);
+    assert_eq!(Message::of(call).attributes(RESOURCE)["region"], "north");
+}
+
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap()
+}
+
+fn is_for(span: &Message, path: &str) -> bool {
+    span.attributes(TAGS).get("http.url") == Some(&format!("http://a.test{path}"))
+}
+
+#[test]
+fn spans_tell_what_is_asked_for() {
+    let settings = tracing(
+        &format!("type: OpenTelemetry, serviceName: shop, openTelemetry: {{{SAID}}}"),
+        "tags: {asked: \"for %REQ(:PATH)%\"}, spanName: {client: \"served %REQ(:METHOD)%\", server: \"tried once\"}, \
+         customTags: {place: {type: Literal, literal: {value: here}}, \
+                      who: {type: RequestHeader, requestHeader: {name: X-Who}}, \
+                      none: {type: RequestHeader, requestHeader: {name: X-None, defaultValue: nobody}}, \
+                      home: {type: Environment, environment: {name: NO_SUCH_VARIABLE, defaultValue: homeless}}}",
+    );
+    for (served, collector) in engines(&settings) {
+        served.ask_often("/x", "X-Who: somebody\r\n");
+        let (call, spans) = until(&collector, |span| span.text(NAME) == "served GET");
+        assert_as_said(&call, "trace.v1.TraceService");
+        assert_eq!(Message::of(&call).attributes(RESOURCE)["service.name"], "shop");
+        assert!(spans.iter().any(|span| span.text(NAME) == "tried once"));
+        let tags = spans.iter().find(|span| is_for(span, "/x")).unwrap().attributes(TAGS);
+        assert_eq!(
+            ["asked", "place", "who", "none", "home", "http.method", "peer.address"].map(|name| &tags[name]),
+            ["for /x", "here", "somebody", "nobody", "homeless", "GET", "127.0.0.1"]
+        );
+    }
+}
+
+/// The client's span, the request's, the attempt's and the backend's are one line of descent.
+#[test]
+fn a_trace_goes_on_through_the_proxy() {
+    for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
+        let before = now();
+        let answer = served.asked("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        served.ask_often("/x/later", "");
+        let (_, spans) = until(&collector, |span| is_for(span, "/x/later"));
+        let below = |parent: &str| spans.iter().find(|span| span.hex(PARENT) == parent).unwrap();
+        let request = below(CALLER);
+        let attempt = below(&request.hex(SPAN_ID));
+        assert_eq!([request, attempt].map(|span| span.hex(TRACE_ID)), [TRACE; 2]);
+        assert_eq!([request, attempt].map(|span| span.number(KIND)), [2, 3], "server and client");
+        let seen: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        assert_eq!(seen["headers"]["traceparent"], format!("00-{TRACE}-{}-01", attempt.hex(SPAN_ID)));
+        let (start, end) = (request.number(&[7]), request.number(&[8]));
+        assert!([before - 1_000_000, start, end - 49_000_000, now()].is_sorted(), "{before} {start} {end}");
+    }
+}
+
+/// A share of nothing is not traced, but for those who ask for it themselves, if they may.
+#[test]
+fn requests_are_traced_by_their_shares() {
+    let settings =
+        tracing("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
+    for (served, collector) in engines(&settings) {
+        served.ask_often("/x/plain", "");
+        served.ask_often("/x/forced", "X-Client-Trace-Id: t\r\n");
+        let (call, spans) = until(&collector, |span| is_for(span, "/x/forced"));
+        assert!(!spans.iter().any(|span| is_for(span, "/x/plain")));
+        let service = &Message::of(&call).attributes(RESOURCE)["service.name"];
+        assert_eq!(service, "web.default", "the Gateway is the service, unless it is named");
+    }
+}
+
+#[test]
+fn a_sampler_decides_in_the_place_of_the_shares() {
+    let settings = tracing("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
+    for (served, collector) in engines(&settings) {
+        served.ask_often("/x/plain", "");
+        served.ask_often("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
+        served.ask_often("/x/wanted", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        let (_, spans) = until(&collector, |span| is_for(span, "/x/wanted"));
+        assert!(!spans.iter().any(|span| is_for(span, "/x/plain") || is_for(span, "/x/unwanted")));
+    }
+}
+
+fn logging(sink: &str) -> String {
+    format!(
+        "{{telemetry: {{accessLog: {{settings: [{{sinks: [{{type: OpenTelemetry, openTelemetry: {{{sink}}}}}], format: \
+         {{text: \"asked for %REQ(:PATH)%\", json: {{outcome: \"%REQ(X-WHO)% got %RESPONSE_CODE%\"}}}}}}]}}}}}}"
+    )
+}
+
+#[test]
+fn access_logs_are_sent_as_records() {
+    for (served, collector) in engines(&logging(&format!("{COLLECTOR}, {SAID}"))) {
+        assert_eq!(served.asked("/none", "X-Who: stranger\r\n").status, 404);
+        let (call, records) = until(&collector, |_| true);
+        assert_as_said(&call, "logs.v1.LogsService");
+        assert_eq!(Message::of(&call).attributes(RESOURCE)["log_name"], "default/p");
+        assert_eq!(records[0].text(&[5, 1]), "asked for /none");
+        assert_eq!(records[0].attributes(&[6])["outcome"], "stranger got 404");
+    }
+}
+
+/// Ten requests, and one more once these are told.
+#[test]
+fn metrics_are_sent_as_totals_or_as_differences() {
+    for (deltas, temporality, expected) in [(false, 2, 11), (true, 1, 1)] {
+        let settings = format!(
+            "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}, {SAID}, \
+             reportCountersAsDeltas: {deltas}, reportHistogramsAsDeltas: {deltas}}}}}]}}}}}}"
+        );
+        let names = [
+            ["portcullis_requests_total", "portcullis_request_duration_seconds"],
+            ["http.downstream_rq_total", "http.downstream_rq_time"],
+        ];
+        for ((served, collector), names) in engines(&settings).zip(names) {
+            let told = |call: &Told| {
+                [(7, 6, 7), (9, 4, 9)]
+                    .into_iter()
+                    .zip(names)
+                    .map(|(at, name)| counted(call, name, at))
+                    .collect::<Vec<_>>()
+            };
+            served.ask_often("/x", "");
+            let mut so_far = 0;
+            while so_far < 10 {
+                so_far = told(&until(&collector, |_| true).0)[0].0 + if deltas { so_far } else { 0 };
+            }
+            assert_eq!(served.asked("/x", "").status, 200);
+            let calls = collector.until(|call| told(call) == [(expected, temporality); 2]);
+            assert_as_said(calls.last().unwrap(), "metrics.v1.MetricsService");
+        }
+    }
+}
+
+/// How many requests a metric counts, and its temporality; by the fields of its data, and of its points' count and labels.
+fn counted(call: &Told, name: &str, (data, count, labels): (u64, u64, u64)) -> (u64, u64) {
+    let mut metrics = Message::of(call).all(ITEMS);
+    metrics.retain(|metric| metric.text(&[1]) == name);
+    let points = metrics.iter().flat_map(|metric| metric.all(&[data, 1]));
+    // Envoy counts those for its metrics and health too, under other labels.
+    let of_clients =
+        points.filter(|point| point.attributes(&[labels]).values().all(|it| it == "http" || it == "ok"));
+    (
+        of_clients.map(|point| point.number(&[count])).sum(),
+        metrics.first().map_or(0, |it| it.number(&[data, 2])),
+    )
+}
+
+#[test]
+fn what_a_collector_does_not_take_is_counted_and_harms_no_request() {
+    let nobody = manifests::service("nobody", ports::free());
+    let served = Governed::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
+    served.ask_often("/x", "");
+    served.metrics_with("portcullis_telemetry_lost_total 10\n");
+}
+
+#[test]
+fn a_proxy_that_ends_tells_what_is_left() {
+    let collector = Collector::grpc();
+    let mut served = Governed::by(None, &logging(COLLECTOR), &collector.backend("collector"));
+    assert_eq!(served.asked("/x/last", "").status, 200);
+    served.running.terminate();
+    assert_eq!(served.running.wait(), Some(0));
+    assert_eq!(until(&collector, |_| true).1[0].text(&[5, 1]), "asked for /x/last");
+}
+
+#[test]
+fn a_request_that_outlasts_a_key_is_told_with_the_new_one() {
+    let collector = Collector::grpc();
+    let served =
+        Governed::by(None, &logging(&format!("{COLLECTOR}, {SAID}")), &collector.backend("collector"));
+    let mut open = http::Connection::open(served.address).unwrap();
+    open.send(b"POST /x/long HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n").unwrap();
+    let has_new_key = || {
+        served.ask_often("/x", "");
+        until(&collector, |_| true).0.headers.contains("x-key: k2\n")
+    };
+    assert!(!has_new_key());
+    served.change("value: k1", "value: k2");
+    assert!((0..30).any(|_| has_new_key()));
+    open.send(b"x").unwrap();
+    let (call, _) = until(&collector, |record| record.text(&[5, 1]) == "asked for /x/long");
+    assert!(call.headers.contains("x-key: k2\n"), "{}", call.headers);
+}

@@ -1,0 +1,69 @@
+//! What a proxy of a test has on its disk.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+use portcullis_e2e::Portcullis;
+use portcullis_e2e::files::replace;
+use portcullis_fleet::authority::{Authority, Issued};
+use tempfile::TempDir;
+
+use crate::proxy::FLEET;
+
+/// Its certificates, its state and its log.
+pub(crate) struct Home {
+    folder: TempDir,
+}
+
+impl Home {
+    /// That of a proxy of a fleet.
+    pub(crate) fn of(authority: &Authority, fleet: &str) -> Home {
+        let home = Home { folder: tempfile::tempdir().unwrap() };
+        fs::create_dir(home.certificates()).unwrap();
+        home.certify(&authority.for_fleet(fleet, None, SystemTime::now()).unwrap());
+        home
+    }
+
+    fn certificates(&self) -> PathBuf {
+        self.folder.path().join("certificates")
+    }
+
+    /// Puts other certificates in the place of those that it has.
+    pub(crate) fn certify(&self, issued: &Issued) {
+        for (name, text) in issued.data() {
+            replace(&self.certificates().join(name), &text);
+        }
+    }
+
+    /// Has it trust somebody else.
+    pub(crate) fn trust(&self, authority: &Authority) {
+        replace(&self.certificates().join("ca.crt"), &authority.bundle());
+    }
+
+    /// Where the last configuration is kept.
+    pub(crate) fn cache(&self) -> PathBuf {
+        self.folder.path().join("state/configuration")
+    }
+
+    /// Starts it; it need not be ready.
+    pub(crate) fn start(&self, controller: SocketAddr) -> Portcullis {
+        let options = [
+            ("--controller", controller.to_string()),
+            ("--certificates", self.certificates().display().to_string()),
+            ("--node-id", "one".to_owned()),
+            ("--cluster", FLEET.to_owned()),
+            ("--state-dir", self.folder.path().join("state").display().to_string()),
+            ("--allow-backend", "127.0.0.0/8".to_owned()),
+            ("--workers", "1".to_owned()),
+        ];
+        let options = options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]);
+        Portcullis::begin(&self.folder.path().join("log"), ["proxy".to_owned()].into_iter().chain(options))
+    }
+
+    /// What it has logged since it was started last.
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    }
+}

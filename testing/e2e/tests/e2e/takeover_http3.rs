@@ -1,0 +1,258 @@
+//! A new process takes HTTP/3 over from the old one, which keeps its connections.
+
+mod client;
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread::{self, JoinHandle};
+
+use client::{Client, HOST};
+use portcullis_e2e::{Authority, Portcullis, manifests, ports, program};
+
+/// As often the process is replaced.
+const TAKEOVERS: usize = 10;
+/// More than all windows on the way hold, in bytes.
+const LARGE: usize = 16 << 20;
+/// How much of that is sent at once.
+static PART: [u8; 1 << 16] = [b'p'; 1 << 16];
+
+/// A configuration with a listener for HTTP/3, for processes that follow each other.
+struct World {
+    folder: tempfile::TempDir,
+    authority: Authority,
+    server: SocketAddr,
+    admin: SocketAddr,
+}
+
+impl World {
+    fn new() -> World {
+        let folder = tempfile::tempdir().unwrap();
+        let authority = Authority::default();
+        let listener = format!(
+            "{{name: h3, protocol: microgateway.airlock.com/http3, port: 443, hostname: {HOST}, \
+             tls: {{certificateRefs: [{{name: edge}}]}}}}"
+        );
+        let resources = [
+            manifests::gateway(&listener),
+            manifests::ROUTE.to_owned(),
+            manifests::service("a", backend().port()),
+            authority.issue(&[HOST]).secret("edge"),
+        ];
+        fs::write(folder.path().join("all.yaml"), resources.join("\n---\n")).unwrap();
+        let server = SocketAddr::from((Ipv4Addr::LOCALHOST, 443 + ports::free_offset(&[443])));
+        let admin = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()));
+        World { folder, authority, server, admin }
+    }
+
+    fn socket(&self) -> PathBuf {
+        self.folder.path().join("takeover.sock")
+    }
+
+    fn arguments(&self, workers: usize) -> Vec<String> {
+        let offset = (self.server.port() - 443).to_string();
+        let socket = self.socket().to_str().unwrap().to_owned();
+        let words = ["--port-offset", &offset, "--workers", &workers.to_string(), "--takeover", &socket];
+        words.map(str::to_owned).to_vec()
+    }
+
+    fn start(&self, workers: usize) -> Portcullis {
+        Portcullis::run_at(self.admin, &self.folder.path().join("all.yaml"), self.arguments(workers))
+    }
+
+    /// Starts a process that takes over from one that goes on draining, and waits until the next may do the same.
+    fn succeed(&self, workers: usize) -> Portcullis {
+        let listens = || fs::metadata(self.socket()).ok().map(|file| (file.ino(), file.ctime_nsec()));
+        let before = listens();
+        let next = self.start(workers);
+        while listens().is_none_or(|now| Some(now) == before) || UnixStream::connect(self.socket()).is_err() {
+            thread::yield_now();
+        }
+        next
+    }
+
+    fn client(&self) -> Client {
+        Client::new(self.server, &self.authority)
+    }
+}
+
+/// A backend of HTTP/1.1: it answers with the number of the bytes that it was sent, or to `/large` with many.
+fn backend() -> SocketAddr {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let address = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            thread::spawn(move || serve(&stream.unwrap()));
+        }
+    });
+    address
+}
+
+fn serve(mut stream: &TcpStream) -> Option<()> {
+    let mut input = BufReader::new(stream);
+    loop {
+        let (mut head, mut line) = (String::new(), String::new());
+        while input.read_line(&mut line).ok()? > 2 {
+            head.push_str(&line.to_ascii_lowercase());
+            line.clear();
+        }
+        let length = if head.contains("transfer-encoding: chunked") { dechunked(&mut input)? } else { 0 };
+        let body =
+            if head.starts_with("get /large ") { vec![b'l'; LARGE] } else { length.to_string().into() };
+        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+        stream.write_all(&[answer.as_bytes(), &body].concat()).ok()?;
+    }
+}
+
+/// The length of a body in chunks.
+fn dechunked(input: &mut impl BufRead) -> Option<usize> {
+    let mut whole = 0;
+    loop {
+        let mut line = String::new();
+        input.read_line(&mut line).ok()?;
+        let size = usize::from_str_radix(line.trim(), 16).ok()?;
+        let mut chunk = vec![0; size + 2];
+        input.read_exact(&mut chunk).ok()?;
+        whole += size;
+        if size == 0 {
+            return Some(whole);
+        }
+    }
+}
+
+/// Clients that ask all the time, half of them over connections that they keep as long as they may.
+struct Load {
+    over: Arc<AtomicBool>,
+    answers: Arc<AtomicUsize>,
+    clients: Vec<JoinHandle<Result<usize, String>>>,
+}
+
+impl Load {
+    fn start(world: &World) -> Load {
+        let (over, answers) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let clients = (0..6).map(|index| {
+            let (mut client, over, answers) = (world.client(), Arc::clone(&over), Arc::clone(&answers));
+            thread::spawn(move || {
+                while !over.load(Ordering::Relaxed) {
+                    let answer = client.get("/")?;
+                    if answer != (200, b"0".to_vec()) {
+                        return Err(format!("answered {answer:?}"));
+                    }
+                    answers.fetch_add(1, Ordering::Relaxed);
+                    if index % 2 == 1 {
+                        client.hang_up();
+                    }
+                }
+                Ok(client.left)
+            })
+        });
+        Load { clients: clients.collect(), over, answers }
+    }
+
+    fn wait_for_answers(&self, more: usize) {
+        let wanted = self.answers.load(Ordering::Relaxed) + more;
+        while self.answers.load(Ordering::Relaxed) < wanted
+            && !self.clients.iter().any(JoinHandle::is_finished)
+        {
+            thread::yield_now();
+        }
+    }
+
+    /// How often each client was told to go.
+    fn end(self) -> Vec<Result<usize, String>> {
+        self.over.store(true, Ordering::Relaxed);
+        self.clients.into_iter().map(|client| client.join().unwrap()).collect()
+    }
+}
+
+#[test]
+fn ten_takeovers_under_load_fail_no_request() {
+    let world = World::new();
+    let mut running = world.start(2);
+    let load = Load::start(&world);
+    for turn in 0..TAKEOVERS {
+        load.wait_for_answers(50);
+        // Another number of workers each time: every socket is read, whoever has read it before.
+        let next = world.start(turn % 3 + 1);
+        assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
+        running = next;
+    }
+    load.wait_for_answers(50);
+    for (index, left) in load.end().into_iter().enumerate() {
+        assert!(
+            left.as_ref().is_ok_and(|left| index % 2 == 1 || *left >= TAKEOVERS),
+            "client {index}: {left:?}"
+        );
+    }
+}
+
+/// The old process keeps what has begun, whatever address the client has meanwhile.
+#[test]
+fn an_upload_and_a_download_outlive_two_takeovers() {
+    let world = World::new();
+    let mut first = world.start(2);
+    let (mut uploading, mut downloading) = (world.client(), world.client());
+    let mut upload = uploading.begin("POST", "/upload").unwrap();
+    let half = LARGE / PART.len() / 2;
+    (0..half).for_each(|_| uploading.send(&mut upload, &PART));
+    let mut download = downloading.begin("GET", "/large").unwrap();
+    assert_eq!(downloading.finish(&mut download).ok(), Some(200));
+    let mut received = downloading.receive(&mut download).unwrap().unwrap();
+    let mut second = world.succeed(1);
+    let third = world.succeed(3);
+    assert_eq!(second.wait(), Some(0), "it has no connections");
+    for part in 0..half {
+        if part % 32 == 0 {
+            uploading.rebind();
+            downloading.rebind();
+        }
+        uploading.send(&mut upload, &PART);
+        received.extend(downloading.receive(&mut download).unwrap().unwrap_or_default());
+    }
+    assert_eq!(uploading.finish(&mut upload).ok(), Some(200));
+    assert_eq!(uploading.rest(&mut upload).unwrap(), LARGE.to_string().as_bytes());
+    received.extend(downloading.rest(&mut download).unwrap());
+    assert!(received.len() == LARGE && received.iter().all(|byte| *byte == b'l'), "{} bytes", received.len());
+    assert_eq!(first.wait(), Some(0), "it ends when they have");
+    let page = third.admin_get("/metrics").unwrap().text();
+    let handed =
+        page.lines().find_map(|line| line.strip_prefix("portcullis_quic_handed_over_datagrams_total "));
+    assert!(handed.unwrap().parse::<u64>().unwrap() > 1000, "{handed:?}");
+    assert_eq!(uploading.get("/").unwrap().0, 200, "and the next request finds the new one");
+}
+
+/// ListenDatagram= of a service manager: one socket, whatever the number of workers.
+#[test]
+fn a_service_manager_gives_the_socket() {
+    let world = World::new();
+    let given = UdpSocket::bind(world.server).unwrap();
+    // A shell puts the socket where sd_listen_fds(3) wants it, and becomes the service.
+    let script = format!(
+        "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --bind 127.0.0.1 --admin {} {}",
+        program::binary().display(),
+        world.folder.path().join("all.yaml").display(),
+        world.admin,
+        world.arguments(3).join(" "),
+    );
+    let socket = std::os::fd::OwnedFd::from(given.try_clone().unwrap());
+    let mut service =
+        Command::new("sh").args(["-c", &script]).stdin(socket).stdout(Stdio::null()).spawn().unwrap();
+    let mut clients: Vec<Client> = (0..8).map(|_| world.client()).collect();
+    for client in &mut clients {
+        assert_eq!(client.get("/").unwrap().0, 200);
+    }
+    let mut next = world.start(2);
+    assert_eq!(service.wait().unwrap().code(), Some(0), "it hands the socket on");
+    for client in &mut clients {
+        assert_eq!(client.get("/").unwrap().0, 200);
+        client.hang_up();
+    }
+    next.terminate();
+    assert_eq!(next.wait(), Some(0));
+}

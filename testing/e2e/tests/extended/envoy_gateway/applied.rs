@@ -1,0 +1,59 @@
+//! Files one after the other, as `kubectl apply` takes them: the last word on an object counts.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::envoy_gateway::examples::Example;
+
+/// An example and what its documentation has applied before it.
+pub(crate) struct Applied {
+    /// All of it.
+    pub(crate) text: String,
+    /// The ports of its listeners.
+    pub(crate) ports: Vec<u16>,
+}
+
+/// An object, by kind, namespace and name, and its text.
+type Document = ([String; 3], String);
+
+impl Applied {
+    /// An example of this folder; a backend of the test has a port.
+    pub(crate) fn of(example: &Example, folder: &Path, backend: u16) -> Applied {
+        let mut documents: Vec<Document> = Vec::new();
+        let mut ports = Vec::new();
+        let read = |file: &&str| fs::read_to_string(folder.join(file)).unwrap();
+        let texts = example.after.iter().chain([&example.file]).map(read);
+        for text in texts.chain([example.beside.to_owned()]) {
+            for document in text.split("\n---").filter(|document| !is_empty(document)) {
+                let object: Value = serde_saphyr::from_str(document).unwrap();
+                let key = key(&object);
+                documents.retain(|(known, _)| *known != key);
+                documents.push((key, document.to_owned()));
+            }
+        }
+        for (_, document) in &documents {
+            let object: Value = serde_saphyr::from_str(document).unwrap();
+            let listeners = object["spec"]["listeners"].as_array().into_iter().flatten();
+            ports.extend(listeners.filter_map(|listener| u16::try_from(listener["port"].as_u64()?).ok()));
+        }
+        let texts: Vec<String> = documents.into_iter().map(|(_, text)| text).collect();
+        let mut text = texts.join("\n---\n");
+        for (theirs, ours) in example.replaced {
+            text = text.replace(theirs, &ours.replace("BACKEND", &backend.to_string()));
+        }
+        Applied { text, ports }
+    }
+}
+
+fn is_empty(document: &str) -> bool {
+    document.lines().all(|line| line.trim().is_empty() || line.starts_with('#') || line.trim() == "---")
+}
+
+fn key(object: &Value) -> [String; 3] {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let metadata = &object["metadata"];
+    let namespace = metadata["namespace"].as_str().unwrap_or("default").to_owned();
+    [text(&object["kind"]), namespace, text(&metadata["name"])]
+}
