@@ -1,13 +1,16 @@
-//! `cargo xtask bench`: the proxy beside its peers, in one run on one machine; the controller in a cluster.
+//! `cargo xtask bench`: benchmarks of the proxy against nginx, HAProxy and Envoy, and of the controller in a
+//! cluster.
 //!
-//! Read in this order: [`scenarios`] (what is measured, as data of the types in [`case`]), [`runner`] (who has a turn when),
-//! [`trial`] (what a turn is), [`outcome`] (what comes of it), [`page`] (how that is shown). `docs/internals/benchmarks.md` has the
-//! method. [`cluster`] and [`fleet`] have no peers and stand apart.
+//! Read in this order: [`scenarios`] (what is measured, described with the types in [`case`]), [`runner`] (the
+//! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`] (the report).
+//! `docs/internals/benchmarks.md` describes the method. [`cluster`] and [`fleet`] are separate benchmarks without
+//! peers.
 
 mod case;
 mod certificate;
 mod cluster;
 mod fleet;
+mod harness;
 mod known;
 mod manifests;
 mod metric;
@@ -15,7 +18,6 @@ mod outcome;
 mod page;
 mod peers;
 mod record;
-mod rig;
 mod runner;
 mod scenarios;
 mod server;
@@ -24,7 +26,7 @@ mod statistics;
 mod suite;
 mod table;
 mod template;
-mod trial;
+mod workload;
 
 pub(crate) use record::write_page;
 
@@ -42,17 +44,17 @@ pub(crate) struct Options {
 
 #[derive(clap::Subcommand)]
 enum InCluster {
-    /// How soon traffic follows a change in a cluster.
+    /// Measure how long a change takes to reach traffic in a cluster.
     Propagation(cluster::Propagation),
-    /// How soon many changed routes have their statuses.
+    /// Measure how long it takes to write the statuses of many changed routes.
     Settling(cluster::Settling),
-    /// What clients of three proxies notice of changes, how soon traffic follows, and what is sent for it.
+    /// Measure errors, propagation time and xDS bytes while a fleet of three proxies is reconfigured.
     Fleet(fleet::Options),
-    /// How much memory Secrets cost that nothing names.
+    /// Measure the memory cost of unreferenced Secrets.
     Secrets(cluster::Secrets),
 }
 
-/// Measures.
+/// Runs the selected benchmark.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     match &options.in_cluster {
         None => options.suite.run(),

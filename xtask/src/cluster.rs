@@ -2,42 +2,42 @@
 
 use std::{fs, process::ExitStatus};
 
-use portcullis_cluster_testing::{Bundle, Channel, Cluster, Options as Wanted, state};
+use portcullis_cluster_testing::{Bundle, Channel, Cluster, Options as ClusterOptions, state};
 
 use crate::process::Failure;
 use crate::tools::{self, CURL, GO, IP};
 
-/// What to do with which cluster.
+/// The cluster subcommand.
 #[derive(clap::Args)]
 pub(crate) struct Options {
     #[command(subcommand)]
-    what: What,
+    what: Action,
 }
 
 #[derive(clap::Subcommand)]
-enum What {
-    /// Starts a cluster, leaves it running, and says how to reach it.
+enum Action {
+    /// Start a cluster, leave it running, and print how to reach it.
     Up(Up),
-    /// Removes a cluster, and what a crash has left of others.
+    /// Remove a cluster, and the leftovers of crashed ones.
     Down {
         #[command(flatten)]
-        which: Which,
-        /// Every cluster that was left running.
+        which: ClusterName,
+        /// Remove every running cluster.
         #[arg(long, conflicts_with = "name")]
         all: bool,
     },
-    /// Runs kubectl, of the control plane's version, as an administrator.
+    /// Run the control plane's version of kubectl as an administrator.
     Kubectl {
         #[command(flatten)]
-        which: Which,
-        /// What kubectl is told.
+        which: ClusterName,
+        /// Arguments for kubectl.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Shows what a component (etcd, kube-apiserver, kube-controller-manager, node) or a pod has printed.
+    /// Show the log of a component (etcd, kube-apiserver, kube-controller-manager, node) or a pod.
     Logs {
         #[command(flatten)]
-        which: Which,
+        which: ClusterName,
         /// The component or the pod.
         subject: String,
         /// The pod's namespace.
@@ -47,7 +47,7 @@ enum What {
 }
 
 #[derive(clap::Args)]
-struct Which {
+struct ClusterName {
     /// The cluster.
     #[arg(long, default_value = "portcullis")]
     name: String,
@@ -56,7 +56,7 @@ struct Which {
 #[derive(clap::Args)]
 struct Up {
     #[command(flatten)]
-    which: Which,
+    which: ClusterName,
     /// Which of the Gateway API's CRDs to install.
     #[arg(long, value_enum, default_value_t)]
     channel: ChannelName,
@@ -72,16 +72,16 @@ enum ChannelName {
     Experimental,
 }
 
-/// Does it.
+/// Runs the subcommand.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     match &options.what {
-        What::Up(up) => start(up),
-        What::Down { which, all } => remove(&which.name, *all),
-        What::Kubectl { which, arguments } => {
+        Action::Up(up) => start(up),
+        Action::Down { which, all } => remove(&which.name, *all),
+        Action::Kubectl { which, arguments } => {
             let cluster = Cluster::attach(&which.name)?;
             finish(cluster.kubectl().args(arguments).status())
         }
-        What::Logs { which, subject, namespace } => show(&which.name, subject, namespace),
+        Action::Logs { which, subject, namespace } => show(&which.name, subject, namespace),
     }
 }
 
@@ -92,7 +92,7 @@ fn start(up: &Up) -> Result<(), Failure> {
         ChannelName::Experimental => Channel::Experimental,
     };
     let bundle = Bundle { version: up.gateway_api.clone(), channel, ..Bundle::default() };
-    let wanted = Wanted { name: up.which.name.clone(), bundle: Some(bundle) };
+    let wanted = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
     let cluster = block_on(Cluster::start(wanted))??;
     let (kubeconfig, network) = (cluster.kubeconfig(), cluster.network());
     cluster.leave_running()?;
@@ -120,7 +120,7 @@ fn show(name: &str, subject: &str, namespace: &str) -> Result<(), Failure> {
     finish(cluster.kubectl().args(["logs", "--namespace", namespace, subject]).status())
 }
 
-/// Runs what waits for the cluster.
+/// Runs a future on a new runtime.
 pub(crate) fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     Ok(runtime.map_err(|error| Failure::Other(error.to_string()))?.block_on(work))

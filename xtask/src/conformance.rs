@@ -9,18 +9,18 @@ use crate::tools::{self, CURL, GO, IP};
 /// What to run.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// One test of the suite alone, such as `HTTPRouteWeight`; writes no report.
+    /// Run a single test, such as `HTTPRouteWeight`, and write no report.
     #[arg(long, value_name = "TEST")]
     run: Option<String>,
-    /// Whose data plane serves: our own, or Envoy in fleets of pods.
+    /// The engine: the native proxy, or Envoy in fleets of pods.
     #[arg(long, value_name = "ENGINE", value_enum, default_value = "native")]
     engine: EngineName,
-    /// Where our own serves: in the controller itself, or in fleets of pods.
+    /// Where the native proxy runs: embedded in the controller, or in fleets of pods.
     #[arg(long, value_name = "WHERE", value_enum, default_value = "embedded")]
     data_plane: DataPlane,
 }
 
-/// Where the native data plane serves.
+/// Where the native proxy runs.
 #[derive(clap::ValueEnum, Clone, Copy, Default)]
 enum DataPlane {
     #[default]
@@ -28,7 +28,7 @@ enum DataPlane {
     Fleet,
 }
 
-/// What serves.
+/// The engine.
 #[derive(clap::ValueEnum, Clone, Copy, Default)]
 enum EngineName {
     #[default]
@@ -41,7 +41,7 @@ impl Options {
         match (self.engine, self.data_plane) {
             (EngineName::Native, DataPlane::Embedded) => conformance::Engine::Native,
             (EngineName::Native, DataPlane::Fleet) => conformance::Engine::NativeFleet,
-            (EngineName::Envoy, _) => conformance::Engine::Envoy, // it serves nowhere else
+            (EngineName::Envoy, _) => conformance::Engine::Envoy, // Envoy only runs in fleets
         }
     }
 }
@@ -50,8 +50,8 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
     let judgement = block_on(conformance::run(options.run.as_deref(), options.engine()))??;
-    println!("what the suite said: {}", judgement.log.display());
-    println!("what the controller said: {}", judgement.controller_log.display());
+    println!("suite log: {}", judgement.log.display());
+    println!("controller log: {}", judgement.controller_log.display());
     if let Some(report) = &judgement.report {
         println!("report: {}", report.display());
     }
@@ -62,5 +62,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         return Ok(());
     }
     let unused: Vec<String> = judgement.unused.iter().map(ToString::to_string).collect();
-    Err(Failure::Other(format!("deploy/rbac.yaml gives rights that were not used: {}", unused.join(", "))))
+    Err(Failure::Other(format!(
+        "deploy/rbac.yaml grants permissions that were not used: {}",
+        unused.join(", ")
+    )))
 }

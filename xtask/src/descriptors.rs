@@ -1,10 +1,11 @@
-//! `cargo xtask descriptors`: what shows Envoy's resources as JSON, written anew when the crate with Envoy's types changes.
+//! `cargo xtask descriptors`: regenerates the protobuf descriptors used to print Envoy resources as JSON. Run it
+//! after updating `envoy-types`.
 
 use std::path::PathBuf;
 
 use crate::process::{self, Failure};
 
-/// Where they are kept.
+/// The generated file.
 const OUTPUT: &str = "crates/xds/src/envoy.binpb";
 
 pub(crate) fn run() -> Result<(), Failure> {
@@ -22,7 +23,7 @@ pub(crate) fn run() -> Result<(), Failure> {
     Ok(())
 }
 
-/// The source of the crate `envoy-types`, as the workspace has it.
+/// The source directory of the workspace's version of `envoy-types`.
 fn types_folder() -> Result<PathBuf, Failure> {
     let metadata = process::output(&mut process::cargo(&["metadata", "--format-version", "1", "--locked"]))?;
     let metadata: serde_json::Value = serde_json::from_str(&metadata)

@@ -1,7 +1,7 @@
-//! `cargo xtask fuzz`: every fuzz target for a while, on the nightly compiler that coverage needs.
+//! `cargo xtask fuzz`: runs every fuzz target, using the nightly compiler for coverage.
 //!
-//! A target begins with its corpus in `fuzz/corpora`, which `cargo xtask test` replays without that compiler, and with
-//! what earlier runs on this machine found.
+//! A target starts from its corpus in `fuzz/corpora`, which `cargo xtask test` replays on stable, and from the
+//! inputs that earlier local runs found.
 
 mod progress;
 
@@ -15,33 +15,33 @@ use progress::Progress;
 
 const CARGO_FUZZ: &str = "0.13.2";
 
-/// How targets are built. Without the address sanitizer: what it finds is unsafe code, which every crate of ours
-/// forbids, and all targets are one package, whose dependencies it would instrument for the better part of an hour.
+/// Build flags. The address sanitizer is off: our crates forbid unsafe code, and instrumenting the dependencies
+/// takes most of an hour.
 const BUILD: [&str; 4] = ["--sanitizer", "none", "--codegen-units", "16"];
 
-/// How inputs are added to those that are kept: the fewest that together take every edge, however often.
+/// Flags for merging into the committed corpus: the fewest inputs that cover every edge, ignoring hit counts.
 const MERGE: [&str; 3] = ["-set_cover_merge=1", "-use_counters=0", "-verbosity=0"];
 
-/// What targets begin with beside their corpora: files from the workspace's root.
+/// Additional seed directories, relative to the workspace root.
 const SEEDS: [(&str, &str); 2] = [("resolve", "examples"), ("yaml", "examples")];
 
-/// How long, and what.
+/// Fuzzing options.
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Seconds for each target, at most.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Seconds without a new edge after which a target ends sooner.
+    /// Stop a target early after this many seconds without a new edge.
     #[arg(long)]
     quiet: Option<u64>,
-    /// Adds to `fuzz/corpora` what reaches further than it does.
+    /// Add inputs with new coverage to `fuzz/corpora`.
     #[arg(long)]
     keep: bool,
     /// Only these targets.
     targets: Vec<String>,
 }
 
-/// Fuzzes.
+/// Runs the fuzz targets.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let fuzz = tools::cargo_tool("cargo-fuzz", CARGO_FUZZ)?;
     let fuzz = fuzz.to_string_lossy();
@@ -52,7 +52,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         process::run(build.arg(folder("target")).args(BUILD).env("RUSTUP_TOOLCHAIN", "nightly"))
     })?;
     for target in targets {
-        step(&format!("fuzz {target}"), || Fuzzed::new(&target)?.run(options))?;
+        step(&format!("fuzz {target}"), || FuzzTarget::new(&target)?.run(options))?;
     }
     Ok(())
 }
@@ -71,19 +71,19 @@ fn folder(name: &str) -> PathBuf {
 }
 
 /// A target and where its inputs are.
-struct Fuzzed {
+struct FuzzTarget {
     program: PathBuf,
-    /// What runs on this machine found.
+    /// Inputs found by local runs.
     corpus: PathBuf,
-    /// What every run begins with.
+    /// The committed corpus.
     committed: PathBuf,
-    /// Inputs that break a promise.
+    /// Inputs that crashed the target.
     artifacts: PathBuf,
     seeds: Option<&'static str>,
 }
 
-impl Fuzzed {
-    fn new(target: &str) -> Result<Fuzzed, Failure> {
+impl FuzzTarget {
+    fn new(target: &str) -> Result<FuzzTarget, Failure> {
         let [corpus, committed, artifacts] =
             ["corpus", "corpora", "artifacts"].map(|name| folder(name).join(target));
         for folder in [&corpus, &committed, &artifacts] {
@@ -91,7 +91,7 @@ impl Fuzzed {
         }
         let program = folder("target").join(triple()).join("release").join(target);
         let seeds = SEEDS.iter().find(|(seeded, _)| *seeded == target).map(|(_, folder)| *folder);
-        Ok(Fuzzed { program, corpus, committed, artifacts, seeds })
+        Ok(FuzzTarget { program, corpus, committed, artifacts, seeds })
     }
 
     fn run(&self, options: &Options) -> Result<(), Failure> {

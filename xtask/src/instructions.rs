@@ -1,5 +1,5 @@
-//! `cargo xtask instructions`: what the hottest paths and changes cost in instructions, which no other work of the
-//! machine disturbs. The work itself is in `testing/instructions`.
+//! `cargo xtask instructions`: instruction counts of the hot paths and of configuration changes. Unlike timings,
+//! they do not depend on the machine's load. The workloads are in `testing/instructions`.
 
 mod callgrind;
 mod page;
@@ -14,10 +14,10 @@ use crate::process::{self, Failure};
 use crate::tools::{self, VALGRIND};
 use record::Record;
 
-/// Instructions by what is done, and among how many objects.
+/// Instruction counts by operation and by number of objects.
 type Counts = BTreeMap<String, BTreeMap<u64, u64>>;
 
-/// Scenarios and their sizes. The sizes between the ends are for the page alone.
+/// Scenarios, the sizes that are checked, and further sizes that only the docs page shows.
 const SCENARIOS: [(&str, &[u64], &[u64]); 5] = [
     ("sets", &[2_500, 10], &[100, 1_000]),
     ("hosts", &[10_000, 10], &[1, 100, 1_000]),
@@ -29,7 +29,7 @@ const SCENARIOS: [(&str, &[u64], &[u64]); 5] = [
 /// What to do with the counts.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// Makes them those that later ones are compared with, and writes docs/internals/instructions.md.
+    /// Record the counts as the new baseline, and regenerate docs/internals/instructions.md.
     #[arg(long)]
     record: bool,
 }
@@ -52,14 +52,15 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         );
     }
     let attempt = || verdict::judge(&count(&program, false)?, recorded);
-    // A regression shows every time; a port that somebody else was quicker to bind does not.
+    // A regression fails every time; a port collision does not.
     attempt().or_else(|failure| {
         println!("{failure}\ncounting once more");
         attempt()
     })
 }
 
-/// With `portcullis` among the packages, features are those of its release build, and nothing is compiled again.
+/// Builds the workloads. Including `portcullis` selects the features of its release build, which avoids
+/// recompiling.
 fn build() -> Result<PathBuf, Failure> {
     let mut build = process::cargo(&["build", "--release", "--locked", "--bin", "instructions"]);
     build.args(["--package", "portcullis", "--package", "portcullis-instructions"]);

@@ -1,4 +1,4 @@
-//! Everything a maintainer runs: `cargo xtask --help`.
+//! Development tasks: `cargo xtask --help`.
 #![forbid(unsafe_code)]
 
 mod bench;
@@ -17,7 +17,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// Everything a maintainer of Portcullis runs.
+/// Development tasks for Portcullis.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Arguments {
@@ -27,23 +27,23 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Installs what the tests need and runs them all: format, lints, licences, unit, end to end, referees.
+    /// Install the required tools and run format, lints, tests and the official conformance suite.
     Test(test::Options),
-    /// Writes the generated pages of docs/ anew from the source.
+    /// Regenerate the generated pages in docs/.
     Docs,
-    /// Writes the descriptors of Envoy's messages anew from the crate with their types.
+    /// Regenerate the protobuf descriptors of Envoy's messages.
     Descriptors,
-    /// Measures the proxy beside its peers in one run.
+    /// Benchmark the proxy against nginx, HAProxy and Envoy.
     Bench(bench::Options),
-    /// Starts, uses and removes Kubernetes clusters on this machine.
+    /// Start, use and remove local Kubernetes clusters.
     Cluster(cluster::Options),
-    /// Runs the official Gateway API conformance suite in a fresh cluster.
+    /// Run the official Gateway API conformance suite in a fresh cluster.
     Conformance(conformance::Options),
-    /// Counts the instructions of the hottest paths and of changes, and compares them with those recorded.
+    /// Count the instructions of the hot paths and compare them with the baseline.
     Instructions(instructions::Options),
-    /// Fuzzes every target for a while.
+    /// Run the fuzz targets.
     Fuzz(fuzz::Options),
-    /// Changes the code in small ways and asks whether a test notices.
+    /// Run mutation tests.
     Mutants(mutants::Options),
 }
 

@@ -1,13 +1,14 @@
-//! What a process and its running children used, read from `/proc`.
+//! CPU and memory usage of a process and its children, read from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The counters of all threads at one moment. They are kept apart, so that a thread that ends takes nothing from the others.
+/// A snapshot of the counters of all threads. They are kept per thread, so that a thread's exit does not reduce the
+/// total.
 #[derive(Debug)]
-pub(crate) struct Reading(BTreeMap<PathBuf, Counters>);
+pub(crate) struct CpuSnapshot(BTreeMap<PathBuf, Counters>);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Counters {
@@ -19,22 +20,22 @@ struct Counters {
 /// CPU time between two readings.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Cpu {
-    /// All of it, as exact as the scheduler knows it.
+    /// User and system time, as measured by the scheduler.
     pub(crate) total: Duration,
     /// The part in user mode, from 0 to 1. The kernel only samples this, some hundred times a second.
     pub(crate) user_share: f64,
 }
 
-impl Reading {
-    pub(crate) fn of(pid: u32) -> Reading {
+impl CpuSnapshot {
+    pub(crate) fn of(pid: u32) -> CpuSnapshot {
         let counters = |thread: PathBuf| {
             let counters = Counters::parse(&read(&thread, "schedstat"), &read(&thread, "stat"))?;
             Some((thread, counters))
         };
-        Reading(family(pid).into_iter().flat_map(threads).filter_map(counters).collect())
+        CpuSnapshot(family(pid).into_iter().flat_map(threads).filter_map(counters).collect())
     }
 
-    pub(crate) fn since(&self, earlier: &Reading) -> Cpu {
+    pub(crate) fn since(&self, earlier: &CpuSnapshot) -> Cpu {
         let grown = |counter: fn(&Counters) -> u64| -> u64 {
             let before = |thread| earlier.0.get(thread).map_or(0, counter);
             self.0.iter().map(|(thread, now)| counter(now).saturating_sub(before(thread))).sum()
@@ -102,9 +103,9 @@ mod tests {
     #[test]
     fn threads_may_come_and_go() {
         let before =
-            Reading([("stays".into(), counters(10, 1, 1)), ("goes".into(), counters(900, 9, 9))].into());
+            CpuSnapshot([("stays".into(), counters(10, 1, 1)), ("goes".into(), counters(900, 9, 9))].into());
         let after =
-            Reading([("stays".into(), counters(40, 2, 3)), ("comes".into(), counters(5, 0, 1))].into());
+            CpuSnapshot([("stays".into(), counters(40, 2, 3)), ("comes".into(), counters(5, 0, 1))].into());
         assert_eq!(after.since(&before), Cpu { total: Duration::from_nanos(35), user_share: 0.25 });
     }
 }

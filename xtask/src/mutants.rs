@@ -1,12 +1,12 @@
-//! `cargo xtask mutants`: small changes to the code that some test has to notice.
+//! `cargo xtask mutants`: mutation testing.
 //!
-//! `.cargo/mutants.toml` says how they are judged, and lists those that no test can notice, with the reason.
+//! `.cargo/mutants.toml` has the settings, and lists the equivalent mutants with reasons.
 
 use crate::process::{self, Failure};
 use crate::tools;
 
 const CARGO_MUTANTS: &str = "27.1.0";
-/// The crates whose every line is a rule.
+/// The crates that are mutated by default: those that consist of rules.
 const CRATES: [&str; 3] = ["portcullis-resolve", "portcullis-routing", "portcullis-http1"];
 
 /// Which share of all mutants to try.
@@ -20,7 +20,7 @@ pub(crate) struct Options {
     package: Option<String>,
 }
 
-/// Mutates.
+/// Runs the mutation tests.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     let mutants = tools::cargo_tool("cargo-mutants", CARGO_MUTANTS)?;
     let mut run = process::command(

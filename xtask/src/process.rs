@@ -1,10 +1,10 @@
-//! Commands that are run, and what is said when they fail.
+//! Running external commands, and the error type of all tasks.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-/// Why a task ended early.
+/// Why a task failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// A program could not be started.
@@ -15,7 +15,7 @@ pub(crate) enum Failure {
         /// Why.
         cause: std::io::Error,
     },
-    /// A program said no.
+    /// A program exited with an error.
     #[error("`{command}` failed")]
     Exit {
         /// The command as it was run.
@@ -29,16 +29,16 @@ pub(crate) enum Failure {
         /// Why.
         cause: std::io::Error,
     },
-    /// A test cluster could not be had.
+    /// A test cluster operation failed.
     #[error(transparent)]
     Cluster(#[from] portcullis_cluster_testing::Error),
-    /// Anything else, in words.
+    /// Any other error.
     #[error("{0}")]
     Other(String),
 }
 
 impl Failure {
-    /// A failure that its words say all about.
+    /// A failure with only a message.
     pub(crate) fn other(cause: impl std::fmt::Display) -> Failure {
         Failure::Other(cause.to_string())
     }
@@ -113,7 +113,7 @@ pub(crate) fn output(command: &mut Command) -> Result<String, Failure> {
     }
 }
 
-/// Runs one step of a longer task under a heading, and says how long it took.
+/// Runs one step of a task under a heading, and prints its duration.
 ///
 /// # Errors
 /// What the step fails with.

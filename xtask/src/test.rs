@@ -1,77 +1,109 @@
-//! `cargo xtask test`: everything that must hold before a change lands.
+//! `cargo xtask test`: the checks that must pass before a change lands.
+//!
+//! The workspace is compiled once, unoptimised, and every test runs against that build. Only `--all` adds a release
+//! build. `.config/nextest.toml` says which tests belong to which run.
 
 mod failures;
 
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::instructions;
 use crate::process::{self, Failure, step};
 use crate::tools::{self, CHROMIUM, CURL, GO, H2LOAD, IP, NC, OPENSSL};
-use crate::{conformance, instructions};
 
-/// The version of cargo-deny that judges licences, bans and sources.
-const CARGO_DENY: &str = "0.20.2";
+const CARGO_DENY: &str = "0.19.0";
+const CARGO_NEXTEST: &str = "0.9.132";
 
 /// Which tests to run.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Only format, lints and unit tests: what takes a minute or two.
+    /// Run only format, lints and the crates' own tests.
     #[arg(long)]
     quick: bool,
+    /// Also run the instruction counts, the cluster tests, and the long or timing-sensitive suites.
+    #[arg(long, conflicts_with = "quick")]
+    all: bool,
 }
 
 /// Runs the tests.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
+    lint()?;
+    step("build", || {
+        process::run(&mut process::cargo(&["build", "--workspace", "--bins", "--tests", "--locked"]))
+    })?;
+    if options.quick {
+        return step("unit tests", || nextest("quick", "debug"));
+    }
+    step("tools", || tools::need(&[CURL, GO, IP, OPENSSL, H2LOAD, NC]))?;
+    step("licences, bans, sources", check_dependencies)?;
+    step("tests", || nextest("default", "debug"))?;
+    if portcullis_cluster_testing::is_possible() {
+        step("official conformance suite", || {
+            let mut xtask = Command::new(binary("debug", "xtask"));
+            process::run(against("debug", xtask.arg("conformance")))
+        })?;
+    }
+    if options.all { extended() } else { Ok(()) }
+}
+
+fn lint() -> Result<(), Failure> {
     step("format", || process::run(&mut process::cargo(&["fmt", "--all", "--check"])))?;
     step("lints", || {
         let clippy = ["clippy", "--workspace", "--all-targets", "--locked", "--", "--deny", "warnings"];
         process::run(&mut process::cargo(&clippy))
     })?;
     step("documentation", || {
-        // With private items: a crate's table of contents names modules that only its maintainers can open.
+        // With private items, because each crate's table of contents links to its private modules.
         let doc = ["doc", "--workspace", "--no-deps", "--locked", "--quiet", "--document-private-items"];
         let mut doc = process::cargo(&doc);
         process::run(doc.env("RUSTDOCFLAGS", "--deny warnings --allow rustdoc::private_intra_doc_links"))
-    })?;
-    if options.quick {
-        return step("unit tests", || {
-            failures::run(&mut process::cargo(&[
-                "test",
-                "--workspace",
-                "--exclude",
-                "portcullis-cluster-testing",
-                "--exclude",
-                "portcullis-e2e",
-                "--exclude",
-                "portcullis-referee",
-                "--locked",
-            ]))
-        });
-    }
-    step("tools", || tools::need(&[CURL, GO, IP, OPENSSL, H2LOAD, CHROMIUM, NC]))?;
-    step("licences, bans, sources", || {
-        let deny = tools::cargo_tool("cargo-deny", CARGO_DENY)?;
-        let mut check = process::command(&deny.to_string_lossy(), &["--log-level", "error", "check"]);
-        process::run(check.args(["licenses", "bans", "sources"]))
-    })?;
+    })
+}
+
+fn check_dependencies() -> Result<(), Failure> {
+    let deny = tools::cargo_tool("cargo-deny", CARGO_DENY)?;
+    let mut check = process::command(&deny.to_string_lossy(), &["--log-level", "error", "check"]);
+    process::run(check.args(["licenses", "bans", "sources"]))
+}
+
+/// What `--all` adds. These suites run against the release build.
+fn extended() -> Result<(), Failure> {
+    step("browser", || tools::need(&[CHROMIUM]))?;
     step("release build", || {
         process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
     })?;
     step("instruction counts", || instructions::run(&instructions::Options::default()))?;
-    if portcullis_cluster_testing::is_possible() {
-        step("official conformance suite", || conformance::run(&conformance::Options::default()))?;
-    }
-    step("tests", || {
-        failures::run(&mut process::cargo(&["test", "--workspace", "--locked", "--no-fail-fast"]))
+    step("extended tests", || nextest("extended", "release"))?;
+    // Not with nextest: the cluster tests share a control plane, so they must run in one process.
+    step("cluster tests", || {
+        let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
+        failures::run(against("release", &mut test))
     })
 }
 
-/// Writes docs/reference/diagnostics.md and docs/reference/limits.md anew.
+/// Runs the tests of a nextest profile against the `debug` or `release` binary.
+fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
+    let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
+    let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];
+    process::run(against(build, &mut process::command(&nextest.to_string_lossy(), &arguments)))
+}
+
+/// Points tests at binaries that are already built. Building them again from a test would select other features and
+/// compile most of the workspace a second time.
+fn against<'c>(build: &str, command: &'c mut Command) -> &'c mut Command {
+    command
+        .env("PORTCULLIS_PROGRAM", binary(build, "portcullis"))
+        .env("PORTCULLIS_TEST_NODE", binary("debug", "portcullis-test-node"))
+}
+
+fn binary(build: &str, name: &str) -> PathBuf {
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    process::root().join(target).join(build).join(name)
+}
+
+/// Regenerates the pages of docs/reference that come from the source.
 pub(crate) fn write_docs() -> Result<(), Failure> {
-    process::run(&mut process::cargo(&[
-        "run",
-        "--quiet",
-        "--package",
-        "portcullis",
-        "--",
-        "docs",
-        "docs/reference",
-    ]))
+    let mut run = process::cargo(&["run", "--quiet", "--package", "portcullis", "--"]);
+    process::run(run.args(["docs", "docs/reference"]))
 }

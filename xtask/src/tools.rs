@@ -1,4 +1,4 @@
-//! Programs that the tasks need beside Rust, installed where they lack.
+//! External programs that the tasks need, and their installation.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -15,8 +15,8 @@ pub(crate) struct Tool {
 
 /// For requests and certificates in tests.
 pub(crate) const CURL: Tool = Tool { program: "curl", package: "curl" };
-/// For the referee of admission, which is the API server's own code. Any Go since 1.21 will do: it
-/// fetches the toolchain that the modules ask for.
+/// For the control plane and the conformance suite. Any Go since 1.21 works: it fetches the toolchain that a module
+/// requires.
 pub(crate) const GO: Tool = Tool { program: "go", package: "golang-go" };
 /// For the networks of test clusters.
 pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
@@ -28,11 +28,11 @@ pub(crate) const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind
 pub(crate) const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
 /// A browser.
 pub(crate) const CHROMIUM: Tool = Tool { program: "chromium", package: "chromium" };
-/// A peer that the proxy is measured beside.
+/// A benchmark peer.
 pub(crate) const HAPROXY: Tool = Tool { program: "haproxy", package: "haproxy" };
-/// Another, and the backend of all.
+/// A benchmark peer, and the backend of all benchmarks.
 pub(crate) const NGINX: Tool = Tool { program: "nginx", package: "nginx-light" };
-/// Its proxy for TCP and datagrams.
+/// nginx's TCP and UDP proxy module.
 pub(crate) const NGINX_STREAM: Tool =
     Tool { program: "../lib/nginx/modules/ngx_stream_module.so", package: "libnginx-mod-stream" };
 /// Load over HTTP/1.1.
@@ -56,18 +56,36 @@ pub(crate) fn need(tools: &[Tool]) -> Result<(), Failure> {
     process::run(install.args(&missing).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()))
 }
 
-/// A cargo subcommand of exactly this version, built once into the cache; returns the program's path.
+/// Installs this version of a cargo subcommand into the cache and returns its path. Uses conda-forge's build if
+/// `micromamba` is installed, because compiling it takes several minutes.
 ///
 /// # Errors
-/// When it cannot be built.
+/// When it can be neither downloaded nor built.
 pub(crate) fn cargo_tool(name: &str, version: &str) -> Result<PathBuf, Failure> {
     let home = cache_folder().join("tools").join(format!("{name}-{version}"));
     let program = home.join("bin").join(name);
+    if !program.exists() && find("micromamba").is_some() {
+        println!("downloading {name} {version}");
+        let create =
+            ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
+        let mut create = process::command("micromamba", &create);
+        if let Err(failure) = process::run(create.arg(&home).arg(format!("{name}={version}"))) {
+            println!("{failure}");
+        }
+    }
     if !program.exists() {
         println!("building {name} {version}");
         let target = cache_folder().join("tools").join("target");
-        let mut install =
-            process::cargo(&["install", "--quiet", "--locked", name, "--version", version, "--root"]);
+        let mut install = process::cargo(&[
+            "install",
+            "--quiet",
+            "--locked",
+            "--debug",
+            name,
+            "--version",
+            version,
+            "--root",
+        ]);
         process::run(install.arg(&home).env("CARGO_TARGET_DIR", &target))?;
         let _ = std::fs::remove_dir_all(target); // only the program is kept
     }

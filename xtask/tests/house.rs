@@ -1,4 +1,4 @@
-//! What the house promises about itself: crates depend in one direction, files stay readable.
+//! Workspace rules: crates depend in one direction, forbid unsafe code, and keep files short.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Which of our crates each crate may build on. What is not here may build on none.
+/// The workspace crates that each crate may depend on.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-api", &[]),
     ("portcullis-model", &[]),
@@ -22,7 +22,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-xds", &["portcullis-model", "portcullis-routing"]),
 ];
 
-/// Crates that only test; nothing builds on them.
+/// Test-only crates.
 const TESTS: [&str; 7] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
@@ -33,7 +33,7 @@ const TESTS: [&str; 7] = [
     "portcullis-referee",
 ];
 
-/// No file is longer, so that each has one subject.
+/// The maximum length of a source file.
 const MAX_LINES: usize = 800;
 
 fn root() -> PathBuf {
@@ -49,7 +49,7 @@ fn metadata() -> serde_json::Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Dependencies of each of our crates on others of ours, those of its tests apart.
+/// Each crate's dependencies within the workspace, without dev-dependencies.
 fn edges() -> BTreeMap<String, Vec<String>> {
     let metadata = metadata();
     let packages = metadata["packages"].as_array().unwrap();

@@ -84,7 +84,10 @@ impl Program {
             Output::Package(_) => command.arg("build"),
             Output::Tests => command.args(["test", "-c"]),
         };
-        command.args(["-trimpath", "-ldflags", self.linker_flags, "-o"]).arg(built);
+        // Debug information costs compile time, and the linker drops it anyway.
+        command
+            .args(["-gcflags=all=-dwarf=false", "-trimpath", "-ldflags", self.linker_flags, "-o"])
+            .arg(built);
         command.arg(match self.output {
             Output::Package(package) => package,
             Output::Tests => ".",

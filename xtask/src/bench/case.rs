@@ -1,11 +1,11 @@
-//! What a scenario is made of: cases, each with contestants who take turns and targets that they have to meet.
+//! The parts of a scenario: cases, each with proxies under test and the targets that they must meet.
 
 use std::path::{Path, PathBuf};
 
+use super::harness::Harness;
 use super::metric::Metric;
-use super::rig::Rig;
 use super::site::Site;
-use super::trial::Trial;
+use super::workload::Workload;
 
 const US: &str = "Portcullis";
 pub(super) const NGINX: &str = "nginx";
@@ -15,7 +15,7 @@ pub(super) const ENVOY: &str = "Envoy";
 /// Cases that are run and recorded together.
 pub(super) struct Scenario {
     pub(super) name: &'static str,
-    /// What a reader of the figures has to know.
+    /// The description shown above the figures.
     pub(super) about: &'static str,
     pub(super) cases: Vec<Case>,
 }
@@ -23,21 +23,21 @@ pub(super) struct Scenario {
 /// One table of figures.
 pub(super) struct Case {
     pub(super) name: String,
-    /// Whom the case is about: targets are for this one, and ratios are its figures over the others'.
-    pub(super) subject: Contestant,
-    pub(super) others: Vec<Contestant>,
+    /// The main proxy under test. Targets apply to it, and ratios are its figures divided by the others'.
+    pub(super) subject: ProxyUnderTest,
+    pub(super) others: Vec<ProxyUnderTest>,
     pub(super) targets: Vec<Target>,
-    /// Whether `--quick` has it.
+    /// Whether `--quick` includes this case.
     pub(super) quick: bool,
 }
 
-/// A proxy, what it serves, and what is done to it in its turn.
+/// A proxy, its configuration and its workload.
 #[derive(Clone)]
-pub(super) struct Contestant {
+pub(super) struct ProxyUnderTest {
     pub(super) label: &'static str,
     pub(super) proxy: Proxy,
     pub(super) site: Site,
-    pub(super) trial: Trial,
+    pub(super) workload: Workload,
 }
 
 #[derive(Clone, PartialEq)]
@@ -45,13 +45,13 @@ pub(super) enum Proxy {
     Portcullis,
     OtherBuild(PathBuf),
     /// An Envoy that `portcullis run --envoy` configures.
-    SteeredEnvoy,
+    ManagedEnvoy,
     Nginx,
     Haproxy,
     Envoy,
 }
 
-/// The most that a figure may be: as it is, or as a multiple of another contestant's.
+/// An upper limit for a figure: absolute, or as a multiple of another proxy's figure.
 pub(super) struct Target {
     pub(super) metric: Metric,
     pub(super) limit: f64,
@@ -59,15 +59,15 @@ pub(super) struct Target {
 }
 
 impl Case {
-    /// Portcullis alone.
-    pub(super) fn new(name: impl Into<String>, site: Site, trial: Trial) -> Case {
-        let subject = Contestant { label: US, proxy: Proxy::Portcullis, site, trial };
+    /// A case with only Portcullis.
+    pub(super) fn new(name: impl Into<String>, site: Site, workload: Workload) -> Case {
+        let subject = ProxyUnderTest { label: US, proxy: Proxy::Portcullis, site, workload };
         Case { name: name.into(), subject, others: Vec::new(), targets: Vec::new(), quick: false }
     }
 
-    /// With another contestant, who is like the subject but for a difference.
-    pub(super) fn beside(mut self, label: &'static str, differ: impl FnOnce(&mut Contestant)) -> Case {
-        let mut other = Contestant { label, ..self.subject.clone() };
+    /// Adds a proxy under test that is a modified copy of the subject.
+    pub(super) fn beside(mut self, label: &'static str, differ: impl FnOnce(&mut ProxyUnderTest)) -> Case {
+        let mut other = ProxyUnderTest { label, ..self.subject.clone() };
         differ(&mut other);
         self.others.push(other);
         self
@@ -85,7 +85,7 @@ impl Case {
         self.beside_nginx().beside(HAPROXY, |it| it.proxy = Proxy::Haproxy).beside_envoy()
     }
 
-    /// With another build in the subject's place, where that is our own data plane.
+    /// Adds another build of Portcullis, if the subject is the native data plane.
     pub(super) fn beside_build(self, program: &Path) -> Case {
         if self.subject.proxy != Proxy::Portcullis {
             return self;
@@ -107,28 +107,28 @@ impl Case {
         Case { quick: true, ..self }
     }
 
-    /// The subject first.
-    pub(super) fn contestants(&self) -> impl Iterator<Item = &Contestant> {
+    /// All proxies under test, the subject first.
+    pub(super) fn proxies(&self) -> impl Iterator<Item = &ProxyUnderTest> {
         std::iter::once(&self.subject).chain(&self.others)
     }
 
-    /// Whether a verdict hangs on this contestant's figures.
-    pub(super) fn judges(&self, contestant: &Contestant) -> bool {
+    /// Whether any target depends on this proxy's figures.
+    pub(super) fn has_target_for(&self, under_test: &ProxyUnderTest) -> bool {
         let is_ours =
-            contestant.label == self.subject.label || matches!(contestant.proxy, Proxy::OtherBuild(_));
-        self.targets.iter().any(|target| is_ours || target.beside == Some(contestant.label))
+            under_test.label == self.subject.label || matches!(under_test.proxy, Proxy::OtherBuild(_));
+        self.targets.iter().any(|target| is_ours || target.beside == Some(under_test.label))
     }
 }
 
-impl Contestant {
-    /// The build of Portcullis that serves or steers.
-    pub(super) fn build<'a>(&'a self, rig: &'a Rig) -> &'a Path {
-        if let Proxy::OtherBuild(program) = &self.proxy { program } else { &rig.portcullis }
+impl ProxyUnderTest {
+    /// The Portcullis binary that serves the traffic or configures Envoy.
+    pub(super) fn build<'a>(&'a self, harness: &'a Harness) -> &'a Path {
+        if let Proxy::OtherBuild(program) = &self.proxy { program } else { &harness.portcullis }
     }
 }
 
 impl Proxy {
-    /// Whether nothing of ours has a part in its figures.
+    /// Whether this is a third-party proxy that runs without Portcullis.
     pub(super) fn is_peer(&self) -> bool {
         matches!(self, Proxy::Nginx | Proxy::Haproxy | Proxy::Envoy)
     }

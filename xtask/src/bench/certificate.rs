@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256};
 
-use super::rig::write;
+use super::harness::write;
 use super::site::Key;
 use crate::process::Failure;
 
@@ -25,7 +25,7 @@ impl Certificate {
         Ok(Certificate { chain: signed.map_err(Failure::other)?.pem(), key: key.serialize_pem() })
     }
 
-    /// As two files, and as the one that HAProxy wants.
+    /// Writes certificate and key as two files, and as the combined file that HAProxy needs.
     pub(super) fn write(&self, folder: &Path) -> Result<(), Failure> {
         write(folder.join("tls.crt"), &self.chain)?;
         write(folder.join("tls.key"), &self.key)?;

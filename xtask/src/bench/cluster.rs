@@ -14,19 +14,19 @@ use crate::cluster::block_on;
 use crate::process::Failure;
 use crate::tools::{self, CURL, GO, IP};
 
-/// The mean time from acknowledgement to the first right answer may be this.
+/// Limit for the mean time from the API server's acknowledgement to the first correct response.
 const MEAN: Duration = Duration::from_millis(10);
 
-/// No change may take longer.
+/// Limit for the slowest change.
 const LONGEST: Duration = Duration::from_millis(100);
 
-/// All changed routes have their statuses in this time.
+/// Limit for writing the statuses of all changed routes.
 const SETTLED: Duration = Duration::from_secs(20);
 
-/// What all unrelated Secrets may cost, in bytes.
+/// Limit for the memory used by all unreferenced Secrets, in bytes.
 const SECRETS: u64 = 30_000_000;
 
-/// How changes are measured.
+/// Options of the propagation benchmark.
 #[derive(clap::Args)]
 pub(crate) struct Propagation {
     /// How many other routes there are, each with a Service and endpoints.
@@ -39,7 +39,7 @@ pub(crate) struct Propagation {
     program: Program,
 }
 
-/// How the statuses of many changed routes are measured.
+/// Options of the status benchmark.
 #[derive(clap::Args)]
 pub(crate) struct Settling {
     /// How many routes there are; all are changed.
@@ -49,10 +49,10 @@ pub(crate) struct Settling {
     program: Program,
 }
 
-/// How memory is measured.
+/// Options of the Secrets benchmark.
 #[derive(clap::Args)]
 pub(crate) struct Secrets {
-    /// How many Secrets of 10 KiB there are that nothing names.
+    /// The number of unreferenced Secrets, 10 KiB each.
     #[arg(long, default_value_t = 10_000)]
     secrets: usize,
     #[command(flatten)]
@@ -66,13 +66,13 @@ struct Program {
     path: Option<PathBuf>,
 }
 
-/// Measures from the API server's acknowledgement to the first right answer.
+/// Measures the time from the API server's acknowledgement to the first correct response.
 pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
     block_on(async {
         let stage =
             Stage::set("propagation", options.program.path.clone(), Engine::Native, options.routes).await?;
-        println!("{} other routes; from acknowledgement to the first right answer, ms", options.routes);
+        println!("{} other routes; from acknowledgement to the first correct response, ms", options.routes);
         println!("{HEAD}");
         let mut exceeded = false;
         for (what, subject) in SUBJECTS {
@@ -81,7 +81,7 @@ pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
             exceeded |=
                 figures.mean() > MEAN || figures.percentile(100) > LONGEST || !figures.wrong.is_empty();
         }
-        within(!exceeded, "a mean of 10 ms, 100 ms at most, and no wrong answer")
+        within(!exceeded, "a mean of 10 ms, 100 ms at most, and no wrong response")
     })?
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
 pub(super) const HEAD: &str = "| what changes | changes | mean | p50 | p99 | max | answers | wrong |
 |---|---:|---:|---:|---:|---:|---:|---:|";
 
-/// What changes.
+/// The kinds of object that are changed.
 pub(super) const SUBJECTS: [(&str, Subject); 2] =
     [("HTTPRoute", Subject::Route), ("EndpointSlice", Subject::Endpoints)];
 
@@ -118,7 +118,7 @@ pub(crate) fn settling(options: &Settling) -> Result<(), Failure> {
     })?
 }
 
-/// Measures what Secrets cost that nothing names.
+/// Measures the memory cost of unreferenced Secrets.
 pub(crate) fn secrets(options: &Secrets) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
     block_on(async {

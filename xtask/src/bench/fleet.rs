@@ -1,4 +1,4 @@
-//! `cargo xtask bench fleet`: three proxies of a fleet, while what they serve changes.
+//! `cargo xtask bench fleet`: a fleet of three proxies under configuration changes.
 
 use std::time::Duration;
 
@@ -10,23 +10,23 @@ use crate::cluster::block_on;
 use crate::process::Failure;
 use crate::tools::{self, CURL, GO, IP};
 
-/// The mean time from acknowledgement to the first right answer may be this.
+/// Limit for the mean time from the API server's acknowledgement to the first correct response.
 const MEAN: Duration = Duration::from_millis(50);
 
-/// What a proxy of our own may be sent for a change, in bytes: a rule, and the backend to which it leads now.
+/// Limit for the bytes sent to a native proxy per change: one rule and its new backend.
 const OWN_BYTES: u64 = 4096;
 
-/// How changes of a fleet of three proxies are measured.
+/// Options of the fleet benchmark.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Whose proxies serve.
+    /// The engine of the proxies.
     #[arg(long, value_enum, default_value_t)]
     engine: Proxies,
     /// How many other routes there are, each with a Service and endpoints.
     #[arg(long, default_value_t = 1000)]
     routes: usize,
-    /// How many changes under load, of routes, endpoints, certificates and listeners in turn; and as many of one route, then
-    /// of one Service's endpoints.
+    /// The number of changes in each phase: mixed changes under load, changes of one route, changes of one
+    /// Service's endpoints.
     #[arg(long, default_value_t = 500)]
     changes: usize,
 }
@@ -47,14 +47,14 @@ impl Options {
     }
 }
 
-/// Measures how soon traffic follows and what is sent for it, and what clients notice of changes.
+/// Measures propagation time, bytes sent, and errors that clients see during changes.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
     block_on(async {
         // Pods run the same build as the controller: PORTCULLIS_PROGRAM names another for both.
         let mut stage = Stage::set("fleet", None, options.engine(), options.routes).await?;
         println!(
-            "{} other routes, three proxies; from acknowledgement to the first right answer, ms",
+            "{} other routes, three proxies; from acknowledgement to the first correct response, ms",
             options.routes
         );
         let kept = follows(&stage, options).await?;
@@ -72,28 +72,28 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         let kept_by_two = follows(&stage, options).await?;
         within(
             load.wrong.is_empty() && kept.all() && kept_by_two.answers,
-            "no wrong answer, a mean of 50 ms where one listener takes the routes, and 4 KiB for a change of our own proxies",
+            "no wrong response, a mean of 50 ms where one listener takes the routes, and 4 KiB for a change of our own proxies",
         )
     })?
 }
 
-/// Which limits were kept.
-struct Kept {
+/// Which limits were met.
+struct LimitsMet {
     answers: bool,
     mean: bool,
     bytes: bool,
 }
 
-impl Kept {
+impl LimitsMet {
     fn all(&self) -> bool {
         self.answers && self.mean && self.bytes
     }
 }
 
-/// How soon traffic follows a change, and what each proxy receives for it.
-async fn follows(stage: &Stage, options: &Options) -> Result<Kept, Failure> {
+/// Measures propagation time and the bytes that each proxy receives per change.
+async fn follows(stage: &Stage, options: &Options) -> Result<LimitsMet, Failure> {
     println!("{HEAD}");
-    let mut kept = Kept { answers: true, mean: true, bytes: true };
+    let mut kept = LimitsMet { answers: true, mean: true, bytes: true };
     let mut received = Vec::new();
     for (what, subject) in SUBJECTS {
         let before = stage.received().await?;

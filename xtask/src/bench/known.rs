@@ -1,26 +1,26 @@
-//! What peers are known to cost on each kind of machine. One that is far from it is set up badly or was disturbed, and to
-//! beat it proves nothing.
+//! Baseline CPU cost of each peer on each machine type. A peer far from its baseline is misconfigured or was
+//! disturbed, which invalidates the comparison.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use super::harness::{source, write};
 use super::metric::Metric;
-use super::outcome::{CaseOutcome, Outcome, Standing};
+use super::outcome::{CaseOutcome, Outcome, Validity};
 use super::record::read_json;
-use super::rig::{source, write};
 use crate::process::Failure;
 
 const FILE: &str = "known.json";
-/// The multiples of its known figure at which a peer is believed.
+/// The valid range of a peer's figure, as multiples of its baseline.
 const BAND: RangeInclusive<f64> = 0.6..=1.7;
 
 /// CPU µs by kind of machine, case and peer.
 #[derive(Default)]
-pub(super) struct Known(BTreeMap<String, BTreeMap<String, BTreeMap<String, f64>>>);
+pub(super) struct Baselines(BTreeMap<String, BTreeMap<String, BTreeMap<String, f64>>>);
 
-impl Known {
-    pub(super) fn read() -> Result<Known, Failure> {
-        read_json(&source(FILE)).map(Known)
+impl Baselines {
+    pub(super) fn read() -> Result<Baselines, Failure> {
+        read_json(&source(FILE)).map(Baselines)
     }
 
     pub(super) fn write(&self) -> Result<(), Failure> {
@@ -36,16 +36,16 @@ impl Known {
         }
     }
 
-    /// Lowers the standing of a case whose peers are not known, or not as they are known.
+    /// Marks a case as unchecked if a peer has no baseline, or invalid if a peer is far from it.
     pub(super) fn judge(&self, run: &Outcome, case: &mut CaseOutcome) {
         let known = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
         for (peer, cpu) in peers(case) {
             match known.and_then(|peers| peers.get(&peer)) {
-                None => case.standing = Standing::Unchecked,
+                None => case.standing = Validity::Unchecked,
                 Some(known) if BAND.contains(&(cpu / known)) => {}
                 Some(known) => {
                     case.standing =
-                        Standing::Void(format!("{peer} took {cpu:.1} µs and is known to take {known}"));
+                        Validity::Void(format!("{peer} took {cpu:.1} µs and is known to take {known}"));
                     return;
                 }
             }
@@ -62,7 +62,7 @@ fn peers(case: &CaseOutcome) -> Vec<(String, f64)> {
     rows.filter_map(|row| Some((row.label.clone(), row.figures.get(&Metric::Cpu)?.median))).collect()
 }
 
-/// This machine's kind: what its processor calls itself.
+/// The machine type: the processor's model name.
 pub(super) fn machine() -> String {
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     kind(&info).unwrap_or_else(|| std::env::consts::ARCH.to_owned())
@@ -81,28 +81,28 @@ mod tests {
     use super::*;
     use crate::bench::outcome::tests::beside_nginx_at;
 
-    /// Where nginx is known to take 20 µs on the kind "known".
+    /// Checks a case against a baseline of 20 µs for nginx on the machine type "known".
     fn judged(machine: &str, nginx: f64) -> CaseOutcome {
         let on = |machine: &str| Outcome { machine: machine.to_owned(), ..Outcome::default() };
-        let (mut known, mut case) = (Known::default(), beside_nginx_at(nginx));
+        let (mut known, mut case) = (Baselines::default(), beside_nginx_at(nginx));
         known.learn(&Outcome { cases: vec![beside_nginx_at(20.0)], ..on("known") });
         known.judge(&on(machine), &mut case);
         case
     }
 
     #[test]
-    fn a_peer_outside_its_band_voids_a_target_that_was_met() {
+    fn a_peer_far_from_its_baseline_invalidates_the_case() {
         let passes = [11.9, 12.1, 33.9, 34.1].map(|nginx| judged("known", nginx).passes());
         assert_eq!(passes, [false, true, true, false]);
     }
 
     #[test]
-    fn another_kind_of_machine_is_unchecked() {
-        assert_eq!(judged("other", 99.0).standing, Standing::Unchecked);
+    fn a_machine_type_without_baseline_is_unchecked() {
+        assert_eq!(judged("other", 99.0).standing, Validity::Unchecked);
     }
 
     #[test]
-    fn a_kind_is_the_bare_name() {
+    fn machine_type_is_the_bare_processor_name() {
         let info = "model\t: 85\nmodel name\t: Intel(R) Xeon(R) Processor @ 2.80GHz\n";
         assert_eq!(kind(info).unwrap(), "Intel Xeon");
     }

@@ -1,4 +1,4 @@
-//! A site as the resources that Portcullis serves.
+//! Renders a site as manifests for Portcullis.
 
 mod routes;
 
@@ -8,7 +8,7 @@ use super::certificate::Certificate;
 use super::site::{HOST, Key, Protocol, Routes, Site, host};
 use crate::process::Failure;
 
-/// All resources of a site at a port, before a backend at another.
+/// All manifests of a site that listens on `port` and forwards to the port `backend`.
 pub(super) fn of(site: &Site, port: u16, backend: u16) -> Result<String, Failure> {
     let gateway = format!(
         "gatewayClassName: bench, allowedListeners: {{namespaces: {{from: Same}}}}, \

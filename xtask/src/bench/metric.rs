@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::statistics::Summary;
 
-/// The figures of one turn.
+/// The figures of one run.
 pub(super) type Sample = BTreeMap<Metric, f64>;
 
 /// In the order of a table's columns; [`Metric::title`] has the units.
@@ -53,12 +53,12 @@ impl Metric {
         }
     }
 
-    /// Whether the worst turn counts: a median would hide what may never happen.
+    /// Whether the worst run counts, because a median would hide an event that must never happen.
     pub(super) fn is_worst_case(self) -> bool {
         matches!(self, Metric::Longest | Metric::Wrong)
     }
 
-    /// The figure that stands for all turns.
+    /// The figure that represents all runs.
     pub(super) fn of(self, summary: Summary) -> f64 {
         if self.is_worst_case() { summary.high } else { summary.median }
     }

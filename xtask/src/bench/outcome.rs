@@ -1,10 +1,10 @@
-//! What came of a scenario: the one value that the terminal, the JSON and the page show.
+//! The results of a scenario, from which the terminal output, the JSON and the page are rendered.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::case::{Case, Contestant, Target};
+use super::case::{Case, ProxyUnderTest, Target};
 use super::metric::{Metric, Sample};
 use super::statistics::Summary;
 use crate::process::Failure;
@@ -13,7 +13,7 @@ use crate::process::Failure;
 pub(super) struct Outcome {
     pub(super) scenario: String,
     pub(super) date: String,
-    /// Its kind.
+    /// The machine type.
     pub(super) machine: String,
     pub(super) command: String,
     pub(super) cases: Vec<CaseOutcome>,
@@ -22,36 +22,36 @@ pub(super) struct Outcome {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct CaseOutcome {
     pub(super) name: String,
-    pub(super) standing: Standing,
-    /// The subject's first.
+    pub(super) standing: Validity,
+    /// The subject's row comes first.
     pub(super) rows: Vec<Row>,
     pub(super) verdicts: Vec<Verdict>,
 }
 
-/// How far the figures of a case can be believed.
+/// Whether the figures of a case are valid.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Standing {
+pub(super) enum Validity {
     Sound,
-    /// Nothing is known of a peer on this kind of machine.
+    /// A peer has no baseline on this machine type.
     Unchecked,
-    /// A peer was far from its known figure.
+    /// A peer was far from its baseline.
     Void(String),
     Failed(String),
 }
 
-/// The turns of a contestant.
+/// The summarised runs of one proxy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) peer: bool,
     pub(super) turns: usize,
     pub(super) figures: BTreeMap<Metric, Summary>,
-    /// The subject's figures over these, pair by pair.
+    /// The subject's figures divided by these, pair by pair.
     pub(super) ratios: BTreeMap<Metric, Summary>,
 }
 
-/// A target, and what was measured of it.
+/// A target and its measured value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Verdict {
     pub(super) metric: Metric,
@@ -62,30 +62,30 @@ pub(super) struct Verdict {
 }
 
 impl CaseOutcome {
-    /// From the turns of each contestant, in the case's order.
+    /// Summarises the runs of each proxy, given in the case's order.
     pub(super) fn new(case: &Case, turns: &[Vec<Sample>]) -> CaseOutcome {
         let row = |(place, (who, own)): (usize, (_, &Vec<Sample>))| {
             let subject = turns.first().filter(|_| place > 0);
             Row::new(who, own, subject.map(Vec::as_slice).unwrap_or_default())
         };
-        let rows: Vec<Row> = case.contestants().zip(turns).enumerate().map(row).collect();
+        let rows: Vec<Row> = case.proxies().zip(turns).enumerate().map(row).collect();
         let verdicts = case.targets.iter().map(|target| Verdict::new(target, &rows)).collect();
-        CaseOutcome { name: case.name.clone(), standing: Standing::Sound, rows, verdicts }
+        CaseOutcome { name: case.name.clone(), standing: Validity::Sound, rows, verdicts }
     }
 
     pub(super) fn failed(case: &Case, failure: &Failure) -> CaseOutcome {
         let in_a_line = failure.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
-        CaseOutcome { standing: Standing::Failed(in_a_line), ..CaseOutcome::new(case, &[]) }
+        CaseOutcome { standing: Validity::Failed(in_a_line), ..CaseOutcome::new(case, &[]) }
     }
 
     pub(super) fn passes(&self) -> bool {
-        matches!(self.standing, Standing::Sound | Standing::Unchecked)
+        matches!(self.standing, Validity::Sound | Validity::Unchecked)
             && self.verdicts.iter().all(|it| it.met)
     }
 }
 
 impl Row {
-    fn new(who: &Contestant, own: &[Sample], subject: &[Sample]) -> Row {
+    fn new(who: &ProxyUnderTest, own: &[Sample], subject: &[Sample]) -> Row {
         let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
         for &metric in own.iter().take(1).flat_map(Sample::keys) {
             let values =
@@ -114,37 +114,37 @@ pub(super) mod tests {
     use super::*;
     use crate::bench::case::NGINX;
     use crate::bench::site::{Protocol, Site};
-    use crate::bench::trial::Trial;
+    use crate::bench::workload::Workload;
 
     fn case() -> Case {
-        Case::new("small", Site::of(Protocol::Http1), Trial::Wrk)
+        Case::new("small", Site::of(Protocol::Http1), Workload::Wrk)
     }
 
     fn turns(metric: Metric, values: [f64; 3]) -> Vec<Sample> {
         values.map(|value| [(metric, value)].into()).into()
     }
 
-    /// We take 10 µs, nginx takes so many, and we may take 0.95 of that.
+    /// A case where Portcullis takes 10 µs, nginx takes `theirs`, and the target ratio is 0.95.
     pub(in crate::bench) fn beside_nginx_at(theirs: f64) -> CaseOutcome {
         let case = case().beside_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
         CaseOutcome::new(&case, &[turns(Metric::Cpu, [9.0, 10.0, 11.0]), turns(Metric::Cpu, [theirs; 3])])
     }
 
     #[test]
-    fn a_ratio_is_held_against_its_limit() {
+    fn a_ratio_is_compared_with_its_limit() {
         assert!(beside_nginx_at(11.0).passes());
         assert!(!beside_nginx_at(10.0).passes());
     }
 
     #[test]
-    fn one_wrong_answer_in_one_turn_is_a_miss() {
+    fn one_wrong_response_in_one_run_misses_the_target() {
         let case = case().at_most(Metric::Wrong, 0.0);
         assert!(CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0; 3])]).passes());
         assert!(!CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0, 1.0, 0.0])]).passes());
     }
 
     #[test]
-    fn what_was_not_measured_does_not_pass() {
+    fn an_unmeasured_target_does_not_pass() {
         assert!(
             !CaseOutcome::new(&case().at_most(Metric::P99, 5.0), &[turns(Metric::Cpu, [1.0; 3])]).passes()
         );

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::metric::Metric;
-use super::outcome::{CaseOutcome, Outcome, Standing, Verdict};
+use super::outcome::{CaseOutcome, Outcome, Validity, Verdict};
 use super::scenarios;
 use super::statistics::Summary;
 use super::table::{number, table};
@@ -58,12 +58,12 @@ pub(super) fn heading(Outcome { scenario, date, machine, command, .. }: &Outcome
 
 pub(super) fn case(case: &CaseOutcome) -> String {
     let standing = match &case.standing {
-        Standing::Sound => String::new(),
-        Standing::Unchecked => {
+        Validity::Sound => String::new(),
+        Validity::Unchecked => {
             "Unchecked: what the peers take here is not known for this kind of machine.\n".to_owned()
         }
-        Standing::Void(why) => format!("**Void**: {why}.\n"),
-        Standing::Failed(why) => format!("**Failed**: {why}\n"),
+        Validity::Void(why) => format!("**Void**: {why}.\n"),
+        Validity::Failed(why) => format!("**Failed**: {why}\n"),
     };
     let verdicts = case.verdicts.iter().map(|verdict| {
         let [figure, limit, measured] = cells(verdict);
@@ -105,11 +105,11 @@ fn cells(Verdict { metric, beside, limit, measured, .. }: &Verdict) -> [String; 
 
 fn word(case: &CaseOutcome, met: bool) -> &'static str {
     match case.standing {
-        Standing::Failed(_) => "**failed**",
-        Standing::Void(_) => "**void**",
+        Validity::Failed(_) => "**failed**",
+        Validity::Void(_) => "**void**",
         _ if !met => "**missed**",
-        Standing::Unchecked => "met, unchecked",
-        Standing::Sound => "met",
+        Validity::Unchecked => "met, unchecked",
+        Validity::Sound => "met",
     }
 }
 
@@ -135,9 +135,9 @@ mod tests {
 
     #[test]
     fn what_is_no_result_stands_among_the_targets() {
-        let void = CaseOutcome { standing: Standing::Void(String::new()), ..beside_nginx_at(20.0) };
+        let void = CaseOutcome { standing: Validity::Void(String::new()), ..beside_nginx_at(20.0) };
         let failed =
-            CaseOutcome { standing: Standing::Failed(String::new()), verdicts: Vec::new(), ..void.clone() };
+            CaseOutcome { standing: Validity::Failed(String::new()), verdicts: Vec::new(), ..void.clone() };
         let shown = targets(&[Outcome { cases: vec![void, failed], ..Outcome::default() }]);
         assert!(
             shown.contains("**void**") && shown.contains("**failed**") && !shown.contains("met"),

@@ -1,16 +1,16 @@
-//! A site as nginx, HAProxy and Envoy serve it, and the backend behind all proxies.
+//! Commands and configurations for nginx, HAProxy, Envoy and the backend.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use super::certificate::Certificate;
-use super::rig::{Core, Place, Rig, source, write};
+use super::harness::{Core, Harness, ServerSlot, source, write};
 use super::site::{BODY, HOST, Key, Protocol, Routes, Site, each, expression, host, prefix};
 use super::template;
 use crate::process::Failure;
 use crate::tools::{self, HAPROXY, NGINX};
 
-pub(super) fn nginx(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+pub(super) fn nginx(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let template = match site.protocol {
         Protocol::Tcp | Protocol::Passthrough | Protocol::Udp => "nginx-stream.conf",
         _ => "nginx.conf",
@@ -33,23 +33,23 @@ pub(super) fn nginx(site: &Site, place: &Place, backend: u16) -> Result<Command,
     Ok(command)
 }
 
-pub(super) fn haproxy(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+pub(super) fn haproxy(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let mut command = Core::Proxy.command(tools::path(&HAPROXY));
     command.arg("-f").arg(configure("haproxy.cfg", site, place, vec![("BACKEND", backend.to_string())])?);
     Ok(command)
 }
 
-pub(super) fn envoy(site: &Site, place: &Place, backend: u16) -> Result<Command, Failure> {
+pub(super) fn envoy(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let mut command = Core::Proxy.command(portcullis_envoy::program().map_err(Failure::other)?);
     command.args(["--concurrency", "1", "--disable-hot-restart", "-l", "error", "-c"]);
     command.arg(configure("envoy.yaml", site, place, vec![("BACKEND", backend.to_string())])?);
     Ok(command)
 }
 
-/// nginx, unless something has to be read or echoed.
-pub(super) fn backend(rig: &Rig, site: &Site, place: &Place) -> Result<Command, Failure> {
+/// The backend: nginx, or our own server if bodies must be read or echoed.
+pub(super) fn backend(harness: &Harness, site: &Site, place: &ServerSlot) -> Result<Command, Failure> {
     if site.upload > 0 || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket) {
-        return Ok(rig.load("serve", site, place));
+        return Ok(harness.load("serve", site, place));
     }
     write(place.folder.join("body"), BODY.bytes().cycle().take(site.download).collect::<Vec<u8>>())?;
     let mut command = Core::Load.command(tools::path(&NGINX));
@@ -57,14 +57,14 @@ pub(super) fn backend(rig: &Rig, site: &Site, place: &Place) -> Result<Command, 
     Ok(command)
 }
 
-/// Writes a configuration and the certificate that it names; its path.
+/// Writes a configuration and its certificate, and returns the configuration's path.
 fn configure(
     name: &str,
     site: &Site,
-    place: &Place,
+    place: &ServerSlot,
     mut values: Vec<(&str, String)>,
 ) -> Result<PathBuf, Failure> {
-    if site.is_asked_over_tls() {
+    if site.client_uses_tls() {
         Certificate::new(HOST, site.tls.unwrap_or(Key::P256))?.write(&place.folder)?;
     }
     values.extend([("PORT", place.port.to_string()), ("FOLDER", place.folder.display().to_string())]);

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
+use super::harness::{source, write};
 use super::outcome::Outcome;
-use super::rig::{source, write};
 use super::{page, scenarios};
 use crate::process::{self, Failure};
 

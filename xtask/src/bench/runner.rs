@@ -1,65 +1,70 @@
-//! The order of a case: all contestants start and warm up, then take turns, A B C A B C, so that what disturbs the machine
-//! meets both sides of a ratio.
+//! Runs a case. All proxies start and warm up, then run interleaved (A B C A B C), so that noise on the machine
+//! affects both sides of a ratio.
 
 use std::time::Duration;
 
-use super::case::{Case, Contestant};
+use super::case::{Case, ProxyUnderTest};
+use super::harness::{Core, Harness};
 use super::metric::Sample;
-use super::rig::{Core, Rig};
-use super::trial::{self, Trial};
+use super::workload::{self, Workload};
 use crate::process::Failure;
 
-/// How long and how often.
+/// The duration and number of runs.
 #[derive(Clone, Copy, clap::Args)]
-pub(super) struct Effort {
-    /// Only the main cases, with a third of the turns; without names, of every scenario: about 4 minutes.
+pub(super) struct RunLength {
+    /// Run only the main cases, with a third of the runs. For all scenarios this takes about 4 minutes.
     #[arg(long)]
     pub(super) quick: bool,
-    /// Seconds of load in a turn.
+    /// Seconds of load per run.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// Turns of every contestant (default: 9 where a target hangs on them, else 3).
+    /// Runs per proxy (default: 9 if a target depends on them, otherwise 3).
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     turns: Option<u32>,
 }
 
-impl Effort {
+impl RunLength {
     pub(super) fn time(self) -> Duration {
         Duration::from_secs(self.seconds)
     }
 
-    fn turns(self, case: &Case, contestant: &Contestant) -> u32 {
-        let full: u32 = match contestant.trial {
-            // Memory does not move with what else the machine does, and these turns are long.
-            Trial::Idle(_) | Trial::Endurance | Trial::Rest(_) => 1,
-            _ if case.judges(contestant) => 9,
+    fn turns(self, case: &Case, under_test: &ProxyUnderTest) -> u32 {
+        let full: u32 = match under_test.workload {
+            // Memory is not affected by other load on the machine, and these runs are long.
+            Workload::Idle(_) | Workload::Endurance | Workload::Rest(_) => 1,
+            _ if case.has_target_for(under_test) => 9,
             _ => 3,
         };
         self.turns.unwrap_or(if self.quick { full.div_ceil(3) } else { full })
     }
 }
 
-/// The turns of each contestant, in the case's order.
-pub(super) fn run(rig: &Rig, case: &Case, effort: Effort) -> Result<Vec<Vec<Sample>>, Failure> {
-    match case.subject.trial {
+/// Returns the samples of each proxy, in the case's order.
+pub(super) fn run(
+    harness: &Harness,
+    case: &Case,
+    run_length: RunLength,
+) -> Result<Vec<Vec<Sample>>, Failure> {
+    match case.subject.workload {
         // A cluster needs all cores.
-        Trial::Rest(_) => alternate(rig, case, effort),
-        _ => Core::Load.run(|| alternate(rig, case, effort)),
+        Workload::Rest(_) => alternate(harness, case, run_length),
+        _ => Core::Load.run(|| alternate(harness, case, run_length)),
     }
 }
 
-fn alternate(rig: &Rig, case: &Case, effort: Effort) -> Result<Vec<Vec<Sample>>, Failure> {
-    let blame = |who: &Contestant, failure| Failure::Other(format!("{}: {failure}", who.label));
+fn alternate(harness: &Harness, case: &Case, run_length: RunLength) -> Result<Vec<Vec<Sample>>, Failure> {
+    let blame = |who: &ProxyUnderTest, failure| Failure::Other(format!("{}: {failure}", who.label));
     let mut field = Vec::new();
-    for who in case.contestants() {
-        let ready = trial::prepare(rig, who, effort).map_err(|failure| blame(who, failure))?;
+    for who in case.proxies() {
+        let ready = workload::prepare(harness, who, run_length).map_err(|failure| blame(who, failure))?;
         field.push((who, ready, Vec::new()));
     }
     let slowest = field.iter().map(|(_, ready, _)| ready.saturation).fold(f64::INFINITY, f64::min);
-    let rounds = case.contestants().map(|who| effort.turns(case, who)).max().unwrap_or_default();
+    let rounds = case.proxies().map(|who| run_length.turns(case, who)).max().unwrap_or_default();
     for round in 0..rounds {
-        for (who, ready, samples) in field.iter_mut().filter(|(who, ..)| round < effort.turns(case, who)) {
-            samples.push((ready.turn)(slowest).map_err(|failure| blame(who, failure))?);
+        for (who, ready, samples) in field.iter_mut().filter(|(who, ..)| round < run_length.turns(case, who))
+        {
+            samples.push((ready.run_once)(slowest).map_err(|failure| blame(who, failure))?);
         }
     }
     Ok(field.into_iter().map(|(.., samples)| samples).collect())

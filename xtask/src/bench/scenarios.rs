@@ -1,4 +1,4 @@
-//! All that is measured, and the targets.
+//! The scenarios and their targets.
 
 mod connections;
 mod lifecycle;
@@ -47,7 +47,7 @@ mod tests {
     fn a_target_names_one_contestant() {
         for case in all().iter().flat_map(|scenario| &scenario.cases) {
             for label in case.targets.iter().filter_map(|target| target.beside) {
-                assert_eq!(case.contestants().filter(|it| it.label == label).count(), 1, "{}", case.name);
+                assert_eq!(case.proxies().filter(|it| it.label == label).count(), 1, "{}", case.name);
             }
         }
     }

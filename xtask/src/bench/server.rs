@@ -1,4 +1,4 @@
-//! Proxies and backends while they run.
+//! Running proxy and backend processes.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -6,53 +6,62 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::case::{Contestant, Proxy};
-use super::rig::{Core, Place, Rig, local, write};
+use super::case::{Proxy, ProxyUnderTest};
+use super::harness::{Core, Harness, ServerSlot, local, write};
 use super::site::Site;
 use super::{manifests, peers};
-use crate::measure::Reading;
+use crate::measure::CpuSnapshot;
 use crate::process::{self, Failure};
 
-/// How long a server may take to start, or to answer.
-const PATIENCE: Duration = Duration::from_secs(180);
-/// How often a starting server is asked; answering takes from the time that is measured.
-const ASKING: Duration = Duration::from_millis(5);
-/// A server that takes next to no CPU for so long has come to rest.
+/// How long a server may take to start or to respond.
+const TIMEOUT: Duration = Duration::from_secs(180);
+/// How often a starting server is polled. Polling adds to the measured startup time.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A server that uses almost no CPU for this long is idle.
 const QUIET: Duration = Duration::from_millis(50);
 
-/// A server that ends with this value.
+/// A server process, terminated on drop.
 pub(super) struct Server {
     child: Child,
-    pub(super) place: Place,
+    pub(super) place: ServerSlot,
     /// From the start of the process until it was ready.
     pub(super) start: Duration,
 }
 
 impl Server {
-    pub(super) fn backend(rig: &Rig, site: &Site) -> Result<Server, Failure> {
-        let place = rig.place()?;
-        Server::start(rig.shown(&mut peers::backend(rig, site, &place)?), place, None)
+    pub(super) fn backend(harness: &Harness, site: &Site) -> Result<Server, Failure> {
+        let place = harness.place()?;
+        Server::start(harness.shown(&mut peers::backend(harness, site, &place)?), place, None)
     }
 
-    pub(super) fn proxy(rig: &Rig, contestant: &Contestant, backend: u16) -> Result<Server, Failure> {
-        let (site, place) = (&contestant.site, rig.place()?);
-        let mut command = match &contestant.proxy {
+    pub(super) fn proxy(
+        harness: &Harness,
+        under_test: &ProxyUnderTest,
+        backend: u16,
+    ) -> Result<Server, Failure> {
+        let (site, place) = (&under_test.site, harness.place()?);
+        let mut command = match &under_test.proxy {
             Proxy::Nginx => peers::nginx(site, &place, backend)?,
             Proxy::Haproxy => peers::haproxy(site, &place, backend)?,
             Proxy::Envoy => peers::envoy(site, &place, backend)?,
-            _ => return Server::portcullis(rig, contestant, place, backend),
+            _ => return Server::portcullis(harness, under_test, place, backend),
         };
-        Server::start(rig.shown(&mut command), place, None)
+        Server::start(harness.shown(&mut command), place, None)
     }
 
-    fn portcullis(rig: &Rig, contestant: &Contestant, place: Place, backend: u16) -> Result<Server, Failure> {
-        let (folder, admin) = (place.folder.join("manifests"), rig.port()?);
+    fn portcullis(
+        harness: &Harness,
+        under_test: &ProxyUnderTest,
+        place: ServerSlot,
+        backend: u16,
+    ) -> Result<Server, Failure> {
+        let (folder, admin) = (place.folder.join("manifests"), harness.port()?);
         fs::create_dir(&folder).map_err(Failure::file(&folder))?;
-        write(folder.join("site.yaml"), manifests::of(&contestant.site, place.port, backend)?)?;
-        if contestant.trial.changes_a_route() {
+        write(folder.join("site.yaml"), manifests::of(&under_test.site, place.port, backend)?)?;
+        if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
         }
-        let mut command = Core::Proxy.command(contestant.build(rig));
+        let mut command = Core::Proxy.command(under_test.build(harness));
         command.arg("run").arg(folder).args([
             "--bind",
             "127.0.0.1",
@@ -62,14 +71,14 @@ impl Server {
             "1s",
         ]);
         command.args(["--admin", &local(admin).to_string()]);
-        if contestant.proxy == Proxy::SteeredEnvoy {
+        if under_test.proxy == Proxy::ManagedEnvoy {
             command.arg("--envoy").arg(portcullis_envoy::program().map_err(Failure::other)?);
         }
-        Server::start(rig.shown(&mut command), place, Some(admin))
+        Server::start(harness.shown(&mut command), place, Some(admin))
     }
 
-    /// Waits until the server says at its admin port that it is ready, or without one, takes connections.
-    fn start(command: &mut Command, place: Place, admin: Option<u16>) -> Result<Server, Failure> {
+    /// Starts a server and waits until its admin port reports ready or, without one, until it accepts connections.
+    fn start(command: &mut Command, place: ServerSlot, admin: Option<u16>) -> Result<Server, Failure> {
         let (log, address) = (place.folder.join("log"), place.address());
         let is_ready = || match admin {
             Some(port) => get(port, "localhost", "/readyz").is_ok(),
@@ -79,30 +88,30 @@ impl Server {
         let began = Instant::now();
         let mut server = Server { child: process::spawn(command)?, place, start: Duration::ZERO };
         while !is_ready() {
-            if began.elapsed() > PATIENCE || !matches!(server.child.try_wait(), Ok(None)) {
+            if began.elapsed() > TIMEOUT || !matches!(server.child.try_wait(), Ok(None)) {
                 let said: String = fs::read_to_string(&log).unwrap_or_default().chars().take(1000).collect();
                 return Err(Failure::Other(format!(
                     "`{}` does not serve: {said}",
                     process::describe(command)
                 )));
             }
-            std::thread::sleep(ASKING);
+            std::thread::sleep(POLL_INTERVAL);
         }
         server.start = began.elapsed();
         Ok(server)
     }
 
-    /// Waits until the server has done what its start left to do, which is no cost of requests.
+    /// Waits until the server is idle, so that leftover startup work is not attributed to requests.
     pub(super) fn settle(&self) -> Result<(), Failure> {
         let began = Instant::now();
-        while began.elapsed() < PATIENCE {
-            let before = Reading::of(self.pid());
+        while began.elapsed() < TIMEOUT {
+            let before = CpuSnapshot::of(self.pid());
             std::thread::sleep(QUIET);
-            if Reading::of(self.pid()).since(&before).total < QUIET / 50 {
+            if CpuSnapshot::of(self.pid()).since(&before).total < QUIET / 50 {
                 return Ok(());
             }
         }
-        Err(Failure::other("it does not come to rest"))
+        Err(Failure::other("the server does not become idle"))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -111,7 +120,7 @@ impl Server {
 }
 
 impl Drop for Server {
-    /// Asks rather than kills, so that an Envoy ends with the program that steers it.
+    /// Sends SIGTERM rather than SIGKILL, so that Portcullis also stops its Envoy.
     fn drop(&mut self) {
         let runs = matches!(self.child.try_wait(), Ok(None));
         if runs && process::run(&mut process::command("kill", &["-TERM", &self.pid().to_string()])).is_err() {
@@ -121,10 +130,10 @@ impl Drop for Server {
     }
 }
 
-/// The body of an answer, whose status has to be 200.
+/// Sends a GET and returns the response body. Any status but 200 is an error.
 pub(super) fn get(port: u16, host: &str, path: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(local(port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream
         .write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
     let mut answer = String::new();

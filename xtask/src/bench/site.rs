@@ -1,25 +1,26 @@
-//! What a proxy serves and is asked for, said once for all proxies and all loads.
+//! A proxy-independent description of the configuration and of the requests sent to it.
 
-/// The host of all that has no host of its own.
+/// The default hostname.
 pub(super) const HOST: &str = "bench.example";
 /// The smallest body; larger ones repeat it.
 pub(super) const BODY: &str = "hello world\n";
 /// Routes of each ListenerSet.
-pub(super) const ROUTES_A_SET: usize = 16;
-/// From this size of a body on, peers are given buffers to match.
+pub(super) const ROUTES_PER_SET: usize = 16;
+/// From this body size on, peers get correspondingly larger buffers.
 const LARGE: usize = 64 * 1024;
 
 #[derive(Clone, Copy)]
 pub(super) struct Site {
     pub(super) protocol: Protocol,
-    /// The certificate's key, if the proxy ends TLS.
+    /// The certificate's key type, if the proxy terminates TLS.
     pub(super) tls: Option<Key>,
     pub(super) routes: Routes,
-    /// Requests are those that these routes take, so that a small table can get the requests of a large one.
-    pub(super) asked: Routes,
-    /// Bytes of a request's body.
+    /// The routes that requests are generated for. Separate from `routes`, so that a small table can receive the
+    /// requests of a large one.
+    pub(super) requested: Routes,
+    /// Request body size in bytes.
     pub(super) upload: usize,
-    /// Bytes of an answer's body.
+    /// Response body size in bytes.
     pub(super) download: usize,
 }
 
@@ -30,9 +31,9 @@ pub(super) enum Protocol {
     Http3,
     Grpc,
     WebSocket,
-    /// HTTP/1.1 that the proxy takes for mere bytes.
+    /// HTTP/1.1 through a TCP proxy.
     Tcp,
-    /// The same in TLS that the backend ends.
+    /// HTTP/1.1 over TLS that the backend terminates.
     Passthrough,
     Udp,
 }
@@ -45,27 +46,34 @@ pub(super) enum Key {
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Routes {
-    /// One that takes every request.
+    /// One route that matches every request.
     One,
-    /// So many routes under one host, a prefix each.
+    /// This many routes under one host, each with its own prefix.
     Prefixes(usize),
-    /// So many prefixes in as few routes as the API allows.
+    /// This many prefixes in as few routes as the API allows.
     PackedPrefixes(usize),
     Hosts(usize),
-    /// Routes of one path that a header tells apart.
+    /// Routes with the same path and different header matches.
     Headers(usize),
     Expressions(usize),
     /// Hosts with a Service and endpoints each.
     Services(usize),
-    /// Each with a host, a certificate and [`ROUTES_A_SET`] routes.
+    /// Each with a host, a certificate and [`ROUTES_PER_SET`] routes.
     ListenerSets(usize),
-    /// One that sets ten headers, rewrites, allows an origin and mirrors 1 %.
+    /// One route that sets ten headers, rewrites the path, has CORS and mirrors 1 %.
     Filtered,
 }
 
 impl Site {
     pub(super) const fn of(protocol: Protocol) -> Site {
-        Site { protocol, tls: None, routes: Routes::One, asked: Routes::One, upload: 0, download: BODY.len() }
+        Site {
+            protocol,
+            tls: None,
+            routes: Routes::One,
+            requested: Routes::One,
+            upload: 0,
+            download: BODY.len(),
+        }
     }
 
     pub(super) const fn secured(self, key: Key) -> Site {
@@ -73,10 +81,10 @@ impl Site {
     }
 
     pub(super) const fn routed(self, routes: Routes) -> Site {
-        Site { routes, asked: routes, ..self }
+        Site { routes, requested: routes, ..self }
     }
 
-    pub(super) fn is_asked_over_tls(&self) -> bool {
+    pub(super) fn client_uses_tls(&self) -> bool {
         self.tls.is_some() || self.protocol == Protocol::Passthrough
     }
 
@@ -89,9 +97,9 @@ impl Site {
         }
     }
 
-    /// A request a line: host, path, and perhaps a field.
+    /// One request per line: host, path and an optional header.
     pub(super) fn requests(&self) -> String {
-        match self.asked {
+        match self.requested {
             Routes::One => format!("{HOST} {}\n", self.path()),
             Routes::Filtered => format!("{HOST} /filtered/page Origin: https://app.example\n"),
             Routes::Prefixes(count) | Routes::PackedPrefixes(count) | Routes::Expressions(count) => {
@@ -99,13 +107,13 @@ impl Site {
             }
             Routes::Hosts(count) | Routes::Services(count) => each(count, |n| format!("{} /\n", host(n))),
             Routes::Headers(count) => each(count, |n| format!("{HOST} / X-Tenant: tenant-{n:05}\n")),
-            Routes::ListenerSets(count) => each(count * ROUTES_A_SET, |n| {
-                format!("{} {}\n", host(n / ROUTES_A_SET), prefix(n % ROUTES_A_SET))
+            Routes::ListenerSets(count) => each(count * ROUTES_PER_SET, |n| {
+                format!("{} {}\n", host(n / ROUTES_PER_SET), prefix(n % ROUTES_PER_SET))
             }),
         }
     }
 
-    /// The words that choose among the parts of a template.
+    /// The flags for a template's `#if` and `#unless` sections.
     pub(super) fn traits(&self) -> Vec<&'static str> {
         let traits = [
             Some(self.protocol.name()),

@@ -1,4 +1,4 @@
-//! From many turns to one figure.
+//! Summary statistics over runs.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    /// Nothing if there are no values, or one is no number. Four decimals are kept, which JSON gives back exactly.
+    /// Returns `None` for no values or a non-finite one. Rounds to four decimals, which survive a JSON round trip.
     pub(super) fn of(values: &[f64]) -> Option<Summary> {
         let mut sorted = values.to_vec();
         sorted.sort_by(f64::total_cmp);
@@ -20,7 +20,7 @@ impl Summary {
         (low.is_finite() && high.is_finite()).then_some(Summary { median, low, high })
     }
 
-    /// Of the ratios within each round in which both had a turn.
+    /// Summarises the ratios of the rounds in which both proxies ran.
     pub(super) fn of_ratios(ours: &[f64], theirs: &[f64]) -> Option<Summary> {
         Summary::of(&ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect::<Vec<_>>())
     }
@@ -31,8 +31,8 @@ impl Summary {
     }
 }
 
-/// By what share readings grew over their second half: from the tenth before the middle to the last tenth. Medians, because
-/// allocators take and give back in steps.
+/// Relative growth over the second half: from the tenth before the middle to the last tenth. Uses medians, because
+/// allocators grow and shrink in steps.
 pub(super) fn late_growth(readings: &[f64]) -> Option<f64> {
     let tenth_before = |end: usize| Summary::of(readings.get(end - readings.len() / 10..end)?);
     Some(tenth_before(readings.len())?.median / tenth_before(readings.len() / 2)?.median - 1.0)
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn only_growth_that_goes_on_counts() {
+    fn only_continuing_growth_counts() {
         let readings = |until: u8| (0..100).map(|n| f64::from(100 + n.min(until))).collect::<Vec<_>>();
         assert_eq!(late_growth(&readings(30)), Some(0.0));
         assert!(late_growth(&readings(100)).unwrap() > 0.3);

@@ -1,4 +1,4 @@
-//! A run of scenarios: which, and where their outcomes go.
+//! Selects and runs scenarios, and writes their results.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -6,10 +6,10 @@ use std::time::Instant;
 use clap::builder::PossibleValuesParser;
 
 use super::case::{Case, Scenario};
-use super::known::{self, Known};
+use super::harness::Harness;
+use super::known::{self, Baselines};
 use super::outcome::{CaseOutcome, Outcome};
-use super::rig::Rig;
-use super::runner::{self, Effort};
+use super::runner::{self, RunLength};
 use super::{page, record, scenarios};
 use crate::process::{self, Failure};
 
@@ -24,11 +24,11 @@ pub(super) struct Suite {
     #[arg(long, conflicts_with_all = ["names", "quick"])]
     all: bool,
     #[command(flatten)]
-    effort: Effort,
-    /// Only the cases whose name holds this text.
+    run_length: RunLength,
+    /// Run only the cases whose name contains this text.
     #[arg(long, value_name = "TEXT")]
     case: Option<String>,
-    /// Another build of Portcullis, which has its turns too.
+    /// Compare with another Portcullis binary.
     #[arg(long, value_name = "PROGRAM")]
     beside: Option<PathBuf>,
     /// Write the outcomes to this file as JSON.
@@ -37,7 +37,7 @@ pub(super) struct Suite {
     /// Replace these scenarios in testing/bench/results.json, and write docs/internals/performance.md from it.
     #[arg(long, conflicts_with_all = ["quick", "case", "beside"])]
     record: bool,
-    /// Take the peers' figures as the known ones of this kind of machine, which has to be quiet.
+    /// Record the peers' figures as the baselines for this machine type. The machine must be idle.
     #[arg(long, conflicts_with = "quick")]
     learn: bool,
     /// Print every command and keep the configurations, to repeat a case by hand.
@@ -46,17 +46,17 @@ pub(super) struct Suite {
 }
 
 impl Suite {
-    /// Runs all that was asked for, whatever becomes of a case; fails afterwards unless all is well.
+    /// Runs every selected case, then fails if any missed a target, was invalid or failed.
     pub(super) fn run(&self) -> Result<(), Failure> {
         let chosen: Vec<Scenario> = scenarios::all().into_iter().filter_map(|it| self.choose(it)).collect();
         if chosen.is_empty() {
             return Err(Failure::other("no case is chosen by these options"));
         }
-        let rig = Rig::new(self.keep)?;
-        let mut known = Known::read()?;
+        let harness = Harness::new(self.keep)?;
+        let mut known = Baselines::read()?;
         let mut outcomes = Vec::new();
         for scenario in chosen {
-            let outcome = self.measure(&rig, &known, scenario)?;
+            let outcome = self.measure(&harness, &known, scenario)?;
             if self.learn {
                 known.learn(&outcome);
                 known.write()?;
@@ -80,12 +80,12 @@ impl Suite {
         let named = self.names.is_empty() || self.names.iter().any(|name| name == scenario.name);
         scenario.cases.retain(|case| match &self.case {
             Some(text) => case.name.contains(text),
-            None => case.quick || !self.effort.quick,
+            None => case.quick || !self.run_length.quick,
         });
         (named && !scenario.cases.is_empty()).then_some(scenario)
     }
 
-    fn measure(&self, rig: &Rig, known: &Known, scenario: Scenario) -> Result<Outcome, Failure> {
+    fn measure(&self, harness: &Harness, known: &Baselines, scenario: Scenario) -> Result<Outcome, Failure> {
         let start = Instant::now();
         let mut outcome = Outcome {
             scenario: scenario.name.to_owned(),
@@ -96,7 +96,7 @@ impl Suite {
         };
         println!("{}", page::heading(&outcome));
         for case in scenario.cases {
-            let mut measured = self.measure_case(rig, case);
+            let mut measured = self.measure_case(harness, case);
             if !self.learn {
                 known.judge(&outcome, &mut measured);
             }
@@ -107,12 +107,12 @@ impl Suite {
         Ok(outcome)
     }
 
-    fn measure_case(&self, rig: &Rig, case: Case) -> CaseOutcome {
+    fn measure_case(&self, harness: &Harness, case: Case) -> CaseOutcome {
         let case = match &self.beside {
             Some(program) => case.beside_build(program),
             None => case,
         };
-        match runner::run(rig, &case, self.effort) {
+        match runner::run(harness, &case, self.run_length) {
             Ok(turns) => CaseOutcome::new(&case, &turns),
             Err(failure) => CaseOutcome::failed(&case, &failure),
         }

@@ -1,4 +1,4 @@
-//! What libFuzzer says while it runs.
+//! Follows libFuzzer's progress output.
 
 use std::fmt;
 use std::io::{BufRead, BufReader, Read};
@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use crate::process::Failure;
 
-/// How often the clock is looked at while nothing is said.
-const LOOK: Duration = Duration::from_secs(1);
+/// How often the timeout is checked while there is no output.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How far a run has come.
+/// The progress of a run.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
     /// Inputs that were run.
     runs: u64,
-    /// Edges of the program's flow that some input has taken.
+    /// Covered control-flow edges.
     edges: u64,
     /// How long the run has taken, and its time since the last new edge.
     time: Duration,
@@ -26,8 +26,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Runs a target to its end, or until no edge was new for as long as `quiet`.
     ///
-    /// # Errors
-    /// When it cannot be started, and when it ends badly: an input has broken a promise.
+    /// When the target cannot be started, or crashes.
     pub(super) fn follow(command: &mut Command, quiet: Option<Duration>) -> Result<Progress, Failure> {
         let name = command.get_program().to_string_lossy().into_owned();
         let started = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn();
@@ -36,35 +35,35 @@ impl Progress {
         let mut progress = Progress::default();
         let stopped = lines.is_some_and(|lines| progress.watch(&lines, quiet));
         if stopped {
-            let _ = child.kill(); // what it has found is on disk
+            let _ = child.kill(); // its findings are already on disk
         }
         let status = child.wait().map_err(|cause| Failure::Other(format!("{name}: {cause}")))?;
         if stopped || status.success() { Ok(progress) } else { Err(Failure::Exit { command: name }) }
     }
 
-    /// Whether it was quiet for too long before the lines ended.
+    /// Follows the output. Returns `true` if no new edge was found for `quiet`, and `false` if the output ended.
     fn watch(&mut self, lines: &Receiver<String>, quiet: Option<Duration>) -> bool {
         let start = Instant::now();
-        let mut news = start;
+        let mut last_new_edge = start;
         loop {
-            match lines.recv_timeout(LOOK) {
+            match lines.recv_timeout(POLL_INTERVAL) {
                 Ok(line) => match self.take(&line) {
-                    Some(true) => news = Instant::now(),
+                    Some(true) => last_new_edge = Instant::now(),
                     Some(false) => {}
-                    None if line.starts_with('\t') => {} // names of functions that are new, without their names
+                    None if line.starts_with('\t') => {} // libFuzzer's list of new functions, which have no symbols
                     None => eprintln!("{line}"),
                 },
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return false,
             }
-            (self.time, self.quiet) = (start.elapsed(), news.elapsed());
+            (self.time, self.quiet) = (start.elapsed(), last_new_edge.elapsed());
             if quiet.is_some_and(|quiet| self.quiet >= quiet) {
                 return true;
             }
         }
     }
 
-    /// Takes a line of progress, `#1234 NEW cov: 56 ft: 78 …`, and says whether an edge in it is new.
+    /// Parses a progress line such as `#1234 NEW cov: 56 ft: 78 …`, and returns whether coverage grew.
     fn take(&mut self, line: &str) -> Option<bool> {
         let mut words = line.split_whitespace();
         let runs = words.next()?.strip_prefix('#')?.parse().ok()?;
@@ -112,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_news_is_stopped_and_one_that_ends_badly_fails() {
+    fn a_stalled_run_is_stopped_and_a_crash_fails() {
         let mut quiet = Command::new("sh");
         quiet.args(["-c", "echo '#1 INITED cov: 7 ft: 7' >&2; exec sleep 60"]);
         let progress = Progress::follow(&mut quiet, Some(Duration::from_millis(10))).unwrap();

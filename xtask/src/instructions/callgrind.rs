@@ -8,11 +8,11 @@ use std::process::Command;
 use crate::process::{self, Failure};
 use crate::tools::{self, VALGRIND};
 
-/// Where a worker takes new tables and drops the old ones.
+/// The function in which a worker swaps its tables.
 const RENEW: &str = "portcullis_proxy::view::View::renew";
 
-/// Instructions for one time of each thing that a scenario reports; the median where it reports one several times.
-/// Profiles stay beside the program, for `callgrind_annotate`.
+/// Returns the instructions per iteration of each operation that a scenario reports, or the median if it reports
+/// one several times. Profiles are left beside the binary for `callgrind_annotate`.
 pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(String, u64)>, Failure> {
     let folder = program.with_file_name("callgrind").join(format!("{scenario}-{size}"));
     let _ = fs::remove_dir_all(&folder); // there may be none
@@ -22,7 +22,7 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     valgrind.args(["--instr-atstart=no", "--dump-before=instructions::counter::report"]);
     valgrind.arg("--toggle-collect=instructions::counter::toggled").arg(format!("--toggle-collect={RENEW}"));
     valgrind.args((scenario == "requests").then_some("--collect-atstart=yes"));
-    // The allocator gives memory back by the clock, which would show in whatever runs then.
+    // The allocator purges on a timer, which would be charged to whatever runs at that moment.
     valgrind.env("MIMALLOC_PURGE_DELAY", "-1");
     let reports = process::output(valgrind.arg(program).arg(scenario).arg(size.to_string()))?;
     let mut rounds: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
@@ -40,7 +40,7 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     Ok(medians.collect())
 }
 
-/// Nothing if a function that callgrind is to know by its name has another.
+/// Returns `None` if a function that callgrind looks up by name was renamed.
 fn each<'r>(report: &'r str, profile: &str) -> Option<(&'r str, u64)> {
     let (times, name) = report.split_once(' ')?;
     let total = super::profile::steady_total(profile)?;

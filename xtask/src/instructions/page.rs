@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::record::Record;
 use super::verdict::{TOLERANCE, growth};
 
-/// The page of a record: a table for all that is counted at the same sizes.
+/// Renders a record, with one table for each set of sizes.
 pub(super) fn of(record: &Record) -> String {
     let mut tables: BTreeMap<Vec<u64>, String> = BTreeMap::new();
     for (name, by_size) in &record.counts {

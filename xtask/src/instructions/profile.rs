@@ -2,25 +2,25 @@
 
 use std::collections::BTreeSet;
 
-/// Beginnings of the names of functions whose cost is chance: the allocator's depends on what threads have freed when, that
-/// of comparing bytes on how near they lie to the end of a page. Together they move a count by up to 2 %.
+/// Name prefixes of functions with a non-deterministic cost. The allocator's depends on thread timing, and memcmp's
+/// on the distance to a page boundary. Together they move a count by up to 2 %.
 const UNSTEADY: [&str; 3] = ["mi_", "_mi_", "__memcmp"];
 
-/// The instructions outside those functions; nothing if the lines do not add up to the profile's own total.
+/// The instructions outside those functions, or `None` if the lines do not add up to the profile's total.
 pub(super) fn steady_total(profile: &str) -> Option<u64> {
     let (mut unsteady, mut counts) = (BTreeSet::new(), true);
     let (mut all, mut steady) = (0, 0);
     let mut lines = profile.lines();
     while let Some(line) = lines.next() {
         if let Some((key @ ("fn" | "cfn"), function)) = line.split_once('=') {
-            // A name stands behind its number the first time alone.
+            // A name follows its number only on first use.
             let (number, name) = function.split_once(' ').unwrap_or((function, ""));
             unsteady.extend(UNSTEADY.iter().any(|start| name.starts_with(start)).then_some(number));
             if key == "fn" {
                 counts = !unsteady.contains(number);
             }
         } else if line.starts_with("calls=") {
-            lines.next(); // what the call cost, which the function that was called has too
+            lines.next(); // the inclusive cost of the call, which is also counted in the callee
         } else if let Some(total) = line.strip_prefix("totals: ") {
             return (total.parse() == Ok(all)).then_some(steady);
         } else if line.starts_with(|first: char| first.is_ascii_digit() || "+-*".contains(first)) {

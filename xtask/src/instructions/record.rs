@@ -1,4 +1,4 @@
-//! The counts that others are compared with.
+//! The recorded baseline counts.
 
 use std::fs;
 
@@ -36,8 +36,8 @@ impl Record {
     }
 }
 
-/// What counts depend on beside our code. Valgrind shows programs one of a few processors of its own, and the C library
-/// chooses its routines by that: on x86-64 all machines with AVX2 get the same.
+/// Describes the toolchain and machine that counts depend on. Valgrind emulates one of a few processors, and the C
+/// library picks its routines accordingly: all x86-64 machines with AVX2 get the same ones.
 pub(super) fn setting() -> Result<String, Failure> {
     let said = |program, argument| {
         process::output(&mut process::command(program, &[argument])).map(|text| text.trim().to_owned())

@@ -1,4 +1,4 @@
-//! Whether counts are good enough.
+//! Checks counts against the baseline and for growth.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::process::Failure;
 
 /// By how much a count may exceed the recorded one, in percent.
 pub(super) const TOLERANCE: f64 = 3.0;
-/// How many times as much the same work may cost among the most objects as among the fewest.
+/// The maximum cost of an operation at the largest size, as a multiple of its cost at the smallest.
 const GROWTH: f64 = 2.0;
 
 /// The count at the greatest size over that at the least, where there are two.
@@ -16,7 +16,7 @@ pub(super) fn growth(by_size: &BTreeMap<u64, u64>) -> Option<f64> {
     Some(*counts.next_back()? as f64 / *counts.next()? as f64)
 }
 
-/// Prints the counts, and fails with all that is wrong with them.
+/// Prints the counts, and fails with a list of all violations.
 pub(super) fn judge(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Failure> {
     let lost = recorded.into_iter().flat_map(Counts::keys).filter(|name| !counts.contains_key(*name));
     let mut faults: Vec<String> = lost.map(|name| format!("{name} is no longer counted")).collect();

@@ -1,11 +1,11 @@
-//! What failed among many tests, said again at the end: a log of ten thousand lines is read from there.
+//! Repeats the output of failed tests at the end of a long log.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use crate::process::{self, Failure};
 
-/// Runs tests to their end, their output shown, and shows once more what those said that failed.
+/// Runs `cargo test`, showing its output, and then repeats the output of the failed tests.
 ///
 /// # Errors
 /// When the command cannot be started or exits with another code than 0.
@@ -49,7 +49,7 @@ mod tests {
     use super::Failures;
 
     #[test]
-    fn of_several_runners_what_failed_is_kept() {
+    fn failures_are_collected_across_test_binaries() {
         let output = "running 2 tests
 test a ... ok
 test b ... FAILED

@@ -1,10 +1,10 @@
 //! The routes of a site.
 
 use super::{object, service};
-use crate::bench::site::{HOST, Protocol, ROUTES_A_SET, Routes, Site, each, expression, host, prefix};
+use crate::bench::site::{HOST, Protocol, ROUTES_PER_SET, Routes, Site, each, expression, host, prefix};
 
 /// Rules of one HTTPRoute: the API's own limit.
-const RULES_A_ROUTE: usize = 16;
+const RULES_PER_ROUTE: usize = 16;
 
 const PARENT: &str = "parentRefs: [{name: bench}]";
 const BACKEND: &str = "{group: gateway.envoyproxy.io, kind: Backend, name: bench}";
@@ -24,12 +24,12 @@ pub(super) fn of(site: &Site, backend: u16) -> String {
 fn http(site: &Site, backend: u16) -> String {
     let matching = |n, matches: String| route(n, HOST, &rule(&format!("matches: [{{{matches}}}],")));
     match site.routes {
-        Routes::One if matches!(site.asked, Routes::Hosts(_)) => route(0, "'*.example'", &rule("")),
+        Routes::One if matches!(site.requested, Routes::Hosts(_)) => route(0, "'*.example'", &rule("")),
         Routes::One => route(0, HOST, &rule("")),
         Routes::Filtered => route(0, HOST, &filtered()),
         Routes::Prefixes(count) => each(count, |n| route(n, HOST, &under_prefix(n))),
-        Routes::PackedPrefixes(count) => each(count / RULES_A_ROUTE, |n| {
-            route(n, HOST, &each(RULES_A_ROUTE, |rule| under_prefix(n * RULES_A_ROUTE + rule)))
+        Routes::PackedPrefixes(count) => each(count / RULES_PER_ROUTE, |n| {
+            route(n, HOST, &each(RULES_PER_ROUTE, |rule| under_prefix(n * RULES_PER_ROUTE + rule)))
         }),
         Routes::Hosts(count) => each(count, |n| route(n, &host(n), &rule(""))),
         Routes::Headers(count) => {
@@ -39,22 +39,22 @@ fn http(site: &Site, backend: u16) -> String {
             matching(n, format!("path: {{type: RegularExpression, value: '{}'}}", expression(n)))
         }),
         Routes::Services(count) => each(count, |n| with_service(&format!("service-{n}"), &host(n), backend)),
-        Routes::ListenerSets(count) => each(count * ROUTES_A_SET, |n| {
-            let (set, rule) = (n / ROUTES_A_SET, under_prefix(n % ROUTES_A_SET));
+        Routes::ListenerSets(count) => each(count * ROUTES_PER_SET, |n| {
+            let (set, rule) = (n / ROUTES_PER_SET, under_prefix(n % ROUTES_PER_SET));
             let spec = format!("parentRefs: [{{kind: ListenerSet, name: set-{set}}}], rules: [{rule}]");
             object("HTTPRoute", &format!("route-{n}"), &spec)
         }),
     }
 }
 
-/// A route for `/changing` whose answers tell its `@VERSION@`.
+/// A route for `/changing` whose responses carry its `@VERSION@` in a header.
 pub(in crate::bench) fn changing() -> String {
-    let telling = "matches: [{path: {value: /changing}}], filters: [{type: ResponseHeaderModifier, \
+    let rule_fields = "matches: [{path: {value: /changing}}], filters: [{type: ResponseHeaderModifier, \
                    responseHeaderModifier: {set: [{name: x-version, value: '@VERSION@'}]}}],";
-    route("changing", HOST, &rule(telling))
+    route("changing", HOST, &rule(rule_fields))
 }
 
-/// A route, host, Service and endpoints that live for one `@VERSION@`: whatever is kept by name piles up.
+/// A route, host, Service and endpoints that exist for one `@VERSION@` only, to expose leaks keyed by name.
 pub(in crate::bench) fn passing(backend: u16) -> String {
     with_service("passing-@VERSION@", "passing-@VERSION@.example", backend)
 }

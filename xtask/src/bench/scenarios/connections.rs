@@ -1,14 +1,14 @@
-//! Connections that are made, passed on and held, and flows of datagrams.
+//! Scenarios for new, passed-through and idle connections, and for UDP.
 
 use super::{HTTP1, HTTP2_OVER_TLS, HTTPS};
 use crate::bench::case::{Case, NGINX, Scenario};
 use crate::bench::metric::Metric::{Connection, Cpu};
 use crate::bench::site::{Key, Protocol, Site};
-use crate::bench::trial::Connections::{self, Kept, New, Resumed};
-use crate::bench::trial::{Shape, Trial};
+use crate::bench::workload::Connections::{self, KeepAlive, New, Resumed};
+use crate::bench::workload::{UdpPattern, Workload};
 
 fn case(name: &str, site: Site, connections: Connections) -> Case {
-    Case::new(name, site, Trial::Client(connections)).beside_peers()
+    Case::new(name, site, Workload::Client(connections)).beside_peers()
 }
 
 pub(super) fn http1_close() -> Scenario {
@@ -28,39 +28,40 @@ pub(super) fn tls() -> Scenario {
             case("full handshake, P-256", HTTPS, New).at_most_times(Cpu, 1.0, NGINX).quick(),
             case("full handshake, RSA 2048", HTTP1.secured(Key::Rsa2048), New),
             case("resumed handshake", HTTPS, Resumed).at_most_times(Cpu, 1.0, NGINX).quick(),
-            case("kept connections", HTTPS, Kept),
+            case("kept connections", HTTPS, KeepAlive),
         ],
     }
 }
 
-fn passed_on(protocol: Protocol) -> Vec<Case> {
+fn passthrough_cases(protocol: Protocol) -> Vec<Case> {
     let site = Site::of(protocol);
     vec![
-        case("small exchanges", site, Kept),
-        case("throughput, 1 MiB each", Site { download: 1 << 20, ..site }, Kept).quick(),
+        case("small exchanges", site, KeepAlive),
+        case("throughput, 1 MiB each", Site { download: 1 << 20, ..site }, KeepAlive).quick(),
         case("new connections", site, New),
     ]
 }
 
 pub(super) fn tcp() -> Scenario {
     let about = "64 connections whose bytes are passed on unread. They carry HTTP/1.1, so that the client can check them.";
-    Scenario { name: "tcp", about, cases: passed_on(Protocol::Tcp) }
+    Scenario { name: "tcp", about, cases: passthrough_cases(Protocol::Tcp) }
 }
 
 pub(super) fn tls_passthrough() -> Scenario {
     let about = "As `tcp`, with TLS from client to backend; the proxy routes by the server's name.";
-    Scenario { name: "tls-passthrough", about, cases: passed_on(Protocol::Passthrough) }
+    Scenario { name: "tls-passthrough", about, cases: passthrough_cases(Protocol::Passthrough) }
 }
 
 pub(super) fn udp() -> Scenario {
     let mut cases = Vec::new();
-    for (way, answered) in [("answered", true), ("one way", false)] {
-        for (flows, size, train) in [(4, 64, 1), (4, 1200, 1), (4, 1200, 16), (1000, 64, 1), (1000, 1200, 1)]
+    for (way, echo) in [("answered", true), ("one way", false)] {
+        for (flows, size, batch) in [(4, 64, 1), (4, 1200, 1), (4, 1200, 16), (1000, 64, 1), (1000, 1200, 1)]
         {
-            let name = format!("{way}, {flows} clients, {train} × {size} B");
-            let trial = Trial::Datagrams(Shape { size, flows, train, answered });
-            let case =
-                Case::new(name, Site::of(Protocol::Udp), trial).beside_nginx().at_most_times(Cpu, 1.2, NGINX);
+            let name = format!("{way}, {flows} clients, {batch} × {size} B");
+            let workload = Workload::Datagrams(UdpPattern { size, flows, batch, echo });
+            let case = Case::new(name, Site::of(Protocol::Udp), workload)
+                .beside_nginx()
+                .at_most_times(Cpu, 1.2, NGINX);
             cases.push(Case { quick: cases.is_empty(), ..case });
         }
     }
@@ -70,7 +71,7 @@ pub(super) fn udp() -> Scenario {
 }
 
 pub(super) fn idle() -> Scenario {
-    let held = |name, site| Case::new(name, site, Trial::Idle(10_000)).beside_peers();
+    let held = |name, site| Case::new(name, site, Workload::Idle(10_000)).beside_peers();
     Scenario {
         name: "idle",
         about: "10,000 connections that have had one answer, and have to take another request afterwards. Counted is by how much the\n\

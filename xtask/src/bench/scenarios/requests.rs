@@ -1,23 +1,23 @@
-//! Requests on kept connections, in each protocol.
+//! Scenarios for requests on keep-alive connections, in each protocol.
 
 use super::{HTTP1, HTTP2_OVER_TLS};
 use crate::bench::case::{Case, ENVOY, NGINX, Scenario};
 use crate::bench::metric::Metric::{Cpu, P99, User};
 use crate::bench::site::{Key, Protocol, Site};
-use crate::bench::trial::{Connections, Trial};
+use crate::bench::workload::{Connections, Workload};
 
 const SIZES: [(&str, usize); 4] =
     [("12 B", 12), ("1 KiB", 1 << 10), ("64 KiB", 64 << 10), ("1 MiB", 1 << 20)];
 
 pub(super) fn http1() -> Scenario {
-    let judged = |name, trial| {
-        let case = Case::new(name, HTTP1, trial).beside_peers();
+    let judged = |name, workload| {
+        let case = Case::new(name, HTTP1, workload).beside_peers();
         case.at_most_times(Cpu, 0.95, NGINX).at_most_times(Cpu, 0.33, ENVOY).at_most_times(User, 1.0, NGINX)
     };
     let mut cases = vec![
-        judged("GET 12 B", Trial::Wrk).quick(),
-        judged("at 60 % of the slowest", Trial::Paced(0.6)),
-        Case::new("at half of saturation", HTTP1, Trial::Paced(0.5))
+        judged("GET 12 B", Workload::Wrk).quick(),
+        judged("at 60 % of the slowest", Workload::Paced(0.6)),
+        Case::new("at half of saturation", HTTP1, Workload::Paced(0.5))
             .beside_nginx()
             .at_most_times(P99, 1.1, NGINX)
             .quick(),
@@ -25,14 +25,14 @@ pub(super) fn http1() -> Scenario {
     let gets = SIZES.map(|(size, download)| (format!("GET {size}"), Site { download, ..HTTP1 }));
     let posts = SIZES.map(|(size, upload)| (format!("POST {size}"), Site { upload, ..HTTP1 }));
     let bodies = gets.into_iter().skip(1).chain(posts);
-    cases.extend(bodies.map(|(name, site)| Case::new(name, site, Trial::Wrk).beside_peers()));
+    cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).beside_peers()));
     let about = "HTTP/1.1 on 64 kept connections, at saturation by wrk. The two fixed rates are shares of what wrk gets from the\n\
                  slowest proxy of their table, with answers of 12 bytes.";
     Scenario { name: "http1", about, cases }
 }
 
 fn streams(name: &str, site: Site) -> Case {
-    Case::new(name, site, Trial::H2load).beside_peers().at_most_times(Cpu, 0.4, ENVOY)
+    Case::new(name, site, Workload::H2load).beside_peers().at_most_times(Cpu, 0.4, ENVOY)
 }
 
 pub(super) fn http2() -> Scenario {
@@ -59,7 +59,7 @@ pub(super) fn http3() -> Scenario {
     let case = Case::new(
         "GET 12 B",
         Site::of(Protocol::Http3).secured(Key::P256),
-        Trial::Client(Connections::Shared),
+        Workload::Client(Connections::Shared),
     )
     .beside_envoy()
     .beside(HTTP2, |it| it.site = HTTP2_OVER_TLS)
@@ -73,7 +73,8 @@ pub(super) fn http3() -> Scenario {
 }
 
 pub(super) fn websocket() -> Scenario {
-    let case = Case::new("echo of 12 B", Site::of(Protocol::WebSocket), Trial::Client(Connections::Kept));
+    let case =
+        Case::new("echo of 12 B", Site::of(Protocol::WebSocket), Workload::Client(Connections::KeepAlive));
     Scenario {
         name: "websocket",
         about: "64 WebSockets. A message and its echo count as one request.",

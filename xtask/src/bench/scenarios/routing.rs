@@ -1,10 +1,10 @@
-//! Large tables, and rules that do much.
+//! Scenarios for large route tables and for rules with filters.
 
 use super::{HTTP1, RESIDENT_AT_10_000};
 use crate::bench::case::{Case, Proxy, Scenario};
 use crate::bench::metric::Metric::{Cpu, Resident};
 use crate::bench::site::Routes;
-use crate::bench::trial::Trial;
+use crate::bench::workload::Workload;
 
 const ONE: &str = "one route";
 
@@ -14,7 +14,7 @@ fn beside_one(case: Case) -> Case {
 }
 
 fn table(name: &str, routes: Routes) -> Case {
-    Case::new(name, HTTP1.routed(routes), Trial::Wrk)
+    Case::new(name, HTTP1.routed(routes), Workload::Wrk)
 }
 
 pub(super) fn routes() -> Scenario {
@@ -43,7 +43,7 @@ pub(super) fn routes() -> Scenario {
 
 pub(super) fn envoy_routes() -> Scenario {
     let mut case = table("10,000 prefixes", Routes::PackedPrefixes(10_000));
-    (case.subject.label, case.subject.proxy) = ("Envoy, steered", Proxy::SteeredEnvoy);
+    (case.subject.label, case.subject.proxy) = ("Envoy, steered", Proxy::ManagedEnvoy);
     Scenario {
         name: "envoy-routes",
         about: "What a large host costs an Envoy that `portcullis run --envoy` configures: 625 routes of 16 rules beside one route.\n\

@@ -1,31 +1,31 @@
-//! Load from h2load, 100 streams on one connection, and what it saw.
+//! Load from h2load: 100 streams on one connection.
 
 use std::time::Duration;
 
-use super::stand::{Stand, Work};
+use super::testbed::{Testbed, Work};
+use crate::bench::harness::{Core, write};
 use crate::bench::metric::Sample;
-use crate::bench::rig::{Core, write};
 use crate::bench::site::{BODY, HOST, Protocol};
 use crate::process::Failure;
 
-pub(super) fn turn(stand: &Stand<'_>, time: Duration) -> Result<Sample, Failure> {
+pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
     let mut command = Core::Load.command("h2load");
     command.args(["-c1", "-m100", &format!("-D{}", time.as_secs()), &format!("-H:authority:{HOST}")]);
-    if stand.site.protocol == Protocol::Grpc {
+    if testbed.site.protocol == Protocol::Grpc {
         let message = [&[0, 0, 0, 0, BODY.len() as u8], BODY.as_bytes()].concat();
-        command.arg("-d").arg(write(stand.proxy.place.folder.join("message"), message)?);
+        command.arg("-d").arg(write(testbed.proxy.place.folder.join("message"), message)?);
         command.args(["-Hcontent-type:application/grpc", "-Hte:trailers"]);
     }
-    command.arg(stand.url());
-    stand.cost(|| {
-        let (printed, size) = (stand.output(&mut command)?, stand.answer_size);
-        let wrong = || Failure::Other(format!("not all answers had 200 and {size} bytes: {printed}"));
+    command.arg(testbed.url());
+    testbed.cost(|| {
+        let (printed, size) = (testbed.output(&mut command)?, testbed.response_size);
+        let wrong = || Failure::Other(format!("not all responses had 200 and {size} bytes: {printed}"));
         let count = answers(&printed, size).ok_or_else(wrong)?;
         Ok(Work { count, seconds: time.as_secs_f64(), figures: Sample::new() })
     })
 }
 
-/// How many there were, if none failed and their bodies had the bytes of right ones; the end cuts those under way.
+/// The number of responses, if none failed and the body bytes add up. In-flight responses are cut off at the end.
 fn answers(printed: &str, size: u64) -> Option<u64> {
     let number = |line: &str, name: &str| -> Option<u64> {
         let line = printed.lines().find_map(|it| it.strip_prefix(line))?;
@@ -50,12 +50,12 @@ traffic: 180.66KB (185000) total, 34.18KB (35000) headers (space savings 92.10%)
 ";
 
     #[test]
-    fn whole_answers_are_counted() {
+    fn complete_responses_are_counted() {
         assert_eq!(answers(PRINTED, 12), Some(5000));
     }
 
     #[test]
-    fn a_failure_a_redirect_or_another_size_is_no_result() {
+    fn a_failure_redirect_or_wrong_size_is_rejected() {
         assert_eq!(answers(&PRINTED.replace("0 failed", "1 failed"), 12), None);
         assert_eq!(answers(&PRINTED.replace("0 3xx", "1 3xx"), 12), None);
         assert_eq!([answers(PRINTED, 11), answers(PRINTED, 13), answers("", 12)], [None; 3]);

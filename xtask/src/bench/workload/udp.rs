@@ -1,29 +1,29 @@
-//! Turns of datagrams.
+//! The UDP workload.
 
 use std::time::Duration;
 
 use super::Ready;
-use super::datagrams::{Backend, Run, Shape};
-use super::stand::{Work, cost};
-use crate::bench::case::Contestant;
+use super::datagrams::{Backend, Run, UdpPattern};
+use super::testbed::{Work, cost};
+use crate::bench::case::ProxyUnderTest;
+use crate::bench::harness::Harness;
 use crate::bench::metric::Sample;
-use crate::bench::rig::Rig;
 use crate::bench::server::Server;
 use crate::process::Failure;
 
-/// Of this many datagrams one may be lost.
+/// At most one in this many datagrams may be lost.
 const LOST_ONE_OF: u64 = 10_000;
-/// Turns are this much shorter than others, and still count as many datagrams as those do requests.
+/// UDP runs are shorter by this factor, and still count as many datagrams as other runs count requests.
 const SHORTER: u32 = 3;
 
 pub(super) fn prepare<'a>(
-    rig: &Rig,
-    who: &Contestant,
-    shape: Shape,
+    harness: &Harness,
+    who: &ProxyUnderTest,
+    shape: UdpPattern,
     time: Duration,
 ) -> Result<Ready<'a>, Failure> {
     let backend = Backend::new().map_err(Failure::other)?;
-    let proxy = Server::proxy(rig, who, backend.address().map_err(Failure::other)?.port())?;
+    let proxy = Server::proxy(harness, who, backend.address().map_err(Failure::other)?.port())?;
     let mut run = Run::new(backend, proxy.place.address(), shape).map_err(Failure::other)?;
     Ok(Ready::to(move || cost(&proxy, || pass(&mut run, time / SHORTER))))
 }

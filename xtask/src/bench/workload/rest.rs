@@ -1,4 +1,4 @@
-//! What the controller and its data plane take in a cluster in which nothing happens.
+//! Measures CPU and memory of the controller and its data plane in an idle cluster.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::bench::metric::{Metric, Sample};
 use crate::cluster::block_on;
-use crate::measure::{self, Reading};
+use crate::measure::{self, CpuSnapshot};
 use crate::process::Failure;
 use crate::tools::{self, CURL, IP};
 
@@ -18,15 +18,15 @@ const SETTLING: Duration = Duration::from_secs(5);
 /// Long enough for several renewals of the lease.
 const REST: Duration = Duration::from_secs(20);
 
-pub(super) fn turn(program: &Path, routes: usize) -> Result<Sample, Failure> {
+pub(super) fn run_once(program: &Path, routes: usize) -> Result<Sample, Failure> {
     tools::need(&[CURL, IP])?;
     block_on(async {
         let stage = Stage::set("at-rest", Some(program.to_owned()), Engine::Native, routes).await?;
         sleep(SETTLING).await;
-        let before = Reading::of(stage.controller()?);
+        let before = CpuSnapshot::of(stage.controller()?);
         sleep(REST).await;
         let pid = stage.controller()?;
-        let busy = Reading::of(pid).since(&before).total.div_duration_f64(REST);
+        let busy = CpuSnapshot::of(pid).since(&before).total.div_duration_f64(REST);
         if busy == 0.0 {
             return Err(Failure::other("the controller has not even renewed its lease"));
         }

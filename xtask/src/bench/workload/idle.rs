@@ -1,26 +1,26 @@
-//! The memory of connections that wait for their next request.
+//! Measures the memory of idle keep-alive connections.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::Duration;
 
-use super::stand::Stand;
+use super::testbed::Testbed;
 use crate::bench::metric::{Metric, Sample};
 use crate::measure;
 use crate::process::{self, Failure};
 
-/// Time for a proxy to give back what it needed for the requests alone.
+/// Time for the proxy to free the memory that it needed only for the requests.
 const REST: Duration = Duration::from_secs(1);
 
-pub(super) fn turn(stand: &Stand<'_>, connections: usize) -> Result<Sample, Failure> {
-    let before = measure::resident(stand.proxy.pid());
-    let mut command = stand.client("hold", REST);
+pub(super) fn run_once(testbed: &Testbed<'_>, connections: usize) -> Result<Sample, Failure> {
+    let before = measure::resident(testbed.proxy.pid());
+    let mut command = testbed.client("hold", REST);
     command.arg(format!("-connections={connections}")).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut client = process::spawn(stand.rig.shown(&mut command))?;
-    // A client that fails says nothing; its exit code tells below.
+    let mut client = process::spawn(testbed.harness.shown(&mut command))?;
+    // A client that fails prints nothing; its exit code is checked below.
     let _held = client.stdout.as_mut().and_then(|said| BufReader::new(said).lines().next());
     std::thread::sleep(REST);
-    let held = measure::resident(stand.proxy.pid());
+    let held = measure::resident(testbed.proxy.pid());
     drop(client.stdin.take());
     process::wait(client, &command)?;
     Ok([(Metric::Connection, (held - before) * 1e3 / connections as f64), (Metric::Resident, held)].into())

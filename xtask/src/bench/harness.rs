@@ -13,12 +13,12 @@ use super::site::{Protocol, Site};
 use crate::process::{self, Failure};
 use crate::tools::{self, GO, H2LOAD, HAPROXY, NGINX, NGINX_STREAM, WRK};
 
-/// Servers listen below the ports that the kernel gives to clients, which a case of new connections uses up.
+/// Servers listen below the ephemeral port range, which the new-connection cases exhaust.
 const PORTS: std::ops::Range<u16> = 24_000..32_000;
 /// Room for 10,000 idle connections, in every program that is started.
 const OPEN_FILES: &str = "--nofile=20000:";
 
-pub(super) struct Rig {
+pub(super) struct Harness {
     /// The build that is measured.
     pub(super) portcullis: PathBuf,
     load: PathBuf,
@@ -27,8 +27,8 @@ pub(super) struct Rig {
     keep: bool,
 }
 
-/// A server's port and files.
-pub(super) struct Place {
+/// A server's port and working directory.
+pub(super) struct ServerSlot {
     pub(super) port: u16,
     pub(super) folder: PathBuf,
     keep: bool,
@@ -37,22 +37,22 @@ pub(super) struct Place {
 #[derive(Clone, Copy)]
 pub(super) enum Core {
     Proxy,
-    /// That of the backend too.
+    /// Shared by the load generator and the backend.
     Load,
 }
 
-impl Rig {
+impl Harness {
     /// Installs and builds what is missing.
-    pub(super) fn new(keep: bool) -> Result<Rig, Failure> {
+    pub(super) fn new(keep: bool) -> Result<Harness, Failure> {
         tools::need(&[NGINX, NGINX_STREAM, HAPROXY, WRK, H2LOAD, GO])?;
         let pid = std::process::id().to_string();
         process::run(&mut process::command("prlimit", &["--pid", &pid, OPEN_FILES]))?;
         let (sources, output) = (source("load"), Output::Package("."));
         let load = Program { sources, name: "load", toolchain: "auto", linker_flags: "-s -w", output };
-        Ok(Rig {
+        Ok(Harness {
             portcullis: portcullis_cluster_testing::controller::program()?,
             load: load.build().map_err(Failure::other)?,
-            // In memory, lest the time of a change be that of a disk.
+            // On tmpfs, so that disk latency does not count towards a change.
             folder: format!("/dev/shm/portcullis-bench-{pid}").into(),
             next_port: AtomicU16::new(PORTS.start),
             keep,
@@ -66,15 +66,15 @@ impl Rig {
         untried.find(is_free).ok_or_else(|| Failure::other("no port is free"))
     }
 
-    pub(super) fn place(&self) -> Result<Place, Failure> {
+    pub(super) fn place(&self) -> Result<ServerSlot, Failure> {
         let port = self.port()?;
         let folder = self.folder.join(port.to_string());
         fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
-        Ok(Place { port, folder, keep: self.keep })
+        Ok(ServerSlot { port, folder, keep: self.keep })
     }
 
     /// A command of `testing/bench/load` for a site at a place.
-    pub(super) fn load(&self, verb: &str, site: &Site, place: &Place) -> Command {
+    pub(super) fn load(&self, verb: &str, site: &Site, place: &ServerSlot) -> Command {
         let spoken = match site.protocol {
             Protocol::Tcp | Protocol::Passthrough => Protocol::Http1,
             other => other,
@@ -82,11 +82,11 @@ impl Rig {
         let mut command = Core::Load.command(&self.load);
         command.args([verb, "-protocol", spoken.name(), "-address", &place.address().to_string()]);
         command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
-        command.args(site.is_asked_over_tls().then_some("-tls"));
+        command.args(site.client_uses_tls().then_some("-tls"));
         command
     }
 
-    /// Tells a command to those who want to repeat it.
+    /// Prints the command if `--keep` is set, so that it can be repeated by hand.
     pub(super) fn shown<'c>(&self, command: &'c mut Command) -> &'c mut Command {
         if self.keep {
             println!("$ {}", process::describe(command));
@@ -95,19 +95,19 @@ impl Rig {
     }
 }
 
-impl Drop for Rig {
+impl Drop for Harness {
     fn drop(&mut self) {
-        let _ = fs::remove_dir(&self.folder); // stays if places were kept
+        let _ = fs::remove_dir(&self.folder); // stays if `--keep` left files in it
     }
 }
 
-impl Place {
+impl ServerSlot {
     pub(super) fn address(&self) -> SocketAddr {
         local(self.port)
     }
 }
 
-impl Drop for Place {
+impl Drop for ServerSlot {
     fn drop(&mut self) {
         if !self.keep {
             let _ = fs::remove_dir_all(&self.folder);
@@ -123,7 +123,7 @@ impl Core {
         command
     }
 
-    /// Works on this core alone: in a thread, so that nothing that is started later inherits it.
+    /// Runs `work` pinned to this core, in a thread so that later processes do not inherit the affinity.
     pub(super) fn run<T: Send>(self, work: impl FnOnce() -> Result<T, Failure> + Send) -> Result<T, Failure> {
         let pinned = || {
             let thread = fs::read_link("/proc/thread-self").map_err(Failure::other)?;
@@ -145,7 +145,7 @@ pub(super) fn source(name: &str) -> PathBuf {
     process::root().join("testing/bench").join(name)
 }
 
-/// Writes a file; its path.
+/// Writes a file and returns its path.
 pub(super) fn write(path: PathBuf, content: impl AsRef<[u8]>) -> Result<PathBuf, Failure> {
     fs::write(&path, content).map_err(Failure::file(&path))?;
     Ok(path)

@@ -1,0 +1,101 @@
+//! The workloads.
+
+mod churn;
+mod client;
+mod cold;
+mod datagrams;
+mod h2load;
+mod idle;
+mod rest;
+mod testbed;
+mod udp;
+mod wrk;
+
+pub(super) use client::Connections;
+pub(super) use datagrams::UdpPattern;
+
+use super::case::ProxyUnderTest;
+use super::harness::Harness;
+use super::metric::{Metric, Sample};
+use super::runner::RunLength;
+use crate::process::Failure;
+use testbed::Testbed;
+
+#[derive(Clone, Copy)]
+pub(super) enum Workload {
+    /// Saturation by wrk.
+    Wrk,
+    /// Saturation by h2load.
+    H2load,
+    /// Saturation by our own client.
+    Client(Connections),
+    /// A fixed rate: this fraction of what wrk gets from the case's slowest proxy.
+    Paced(f64),
+    Datagrams(UdpPattern),
+    /// This many connections that stay idle after their first request.
+    Idle(usize),
+    /// The start of the process.
+    Cold,
+    /// Changes of one route, each timed until it is served.
+    Changes,
+    /// A route that changes every 5 ms at saturation.
+    Churn,
+    /// A minute of churn at a fixed request rate, with objects being created and deleted.
+    Endurance,
+    /// An idle cluster with this many routes.
+    Rest(usize),
+}
+
+impl Workload {
+    pub(super) fn changes_a_route(self) -> bool {
+        matches!(self, Workload::Changes | Workload::Churn | Workload::Endurance)
+    }
+}
+
+/// A proxy that is ready to be measured. Its servers are terminated on drop.
+pub(super) struct Ready<'a> {
+    /// Its maximum requests per second, if the workload needs that.
+    pub(super) saturation: f64,
+    /// Performs one run, given the lowest saturation rate in the case.
+    pub(super) run_once: Box<dyn FnMut(f64) -> Result<Sample, Failure> + 'a>,
+}
+
+impl<'a> Ready<'a> {
+    fn to(mut run_once: impl FnMut() -> Result<Sample, Failure> + 'a) -> Ready<'a> {
+        Ready { saturation: f64::INFINITY, run_once: Box::new(move |_| run_once()) }
+    }
+}
+
+/// Starts and warms up the servers that persist between runs.
+pub(super) fn prepare<'a>(
+    harness: &'a Harness,
+    who: &'a ProxyUnderTest,
+    run_length: RunLength,
+) -> Result<Ready<'a>, Failure> {
+    let time = run_length.time();
+    let warm = || Testbed::warm(harness, who);
+    match who.workload {
+        Workload::Wrk => warm().map(|testbed| Ready::to(move || wrk::run_once(&testbed, time))),
+        Workload::H2load => warm().map(|testbed| Ready::to(move || h2load::run_once(&testbed, time))),
+        Workload::Client(how) => {
+            warm().map(|testbed| Ready::to(move || client::saturate(&testbed, how, time)))
+        }
+        Workload::Changes => warm().map(|testbed| Ready::to(move || churn::follow(&testbed, time))),
+        Workload::Churn => warm().map(|testbed| Ready::to(move || churn::toggle(&testbed, time))),
+        Workload::Endurance => Ok(Ready::to(move || churn::endure(&Testbed::warm(harness, who)?))),
+        Workload::Idle(connections) => {
+            Ok(Ready::to(move || idle::run_once(&Testbed::warm(harness, who)?, connections)))
+        }
+        Workload::Cold => Ok(Ready::to(move || cold::run_once(harness, who))),
+        Workload::Rest(routes) => Ok(Ready::to(move || rest::run_once(who.build(harness), routes))),
+        Workload::Datagrams(shape) => udp::prepare(harness, who, shape, time),
+        Workload::Paced(share) => {
+            let testbed = warm()?;
+            let saturation = wrk::run_once(&testbed, time)?.remove(&Metric::Rate).unwrap_or_default();
+            Ok(Ready {
+                saturation,
+                run_once: Box::new(move |slowest| client::pace(&testbed, share * slowest, time)),
+            })
+        }
+    }
+}

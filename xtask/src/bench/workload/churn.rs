@@ -1,0 +1,59 @@
+//! Workloads that change a route while it receives requests.
+
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use super::client::{self, ClientReport};
+use super::testbed::Testbed;
+use crate::bench::harness::write;
+use crate::bench::manifests;
+use crate::bench::metric::{Metric, Sample};
+use crate::bench::statistics::late_growth;
+use crate::measure;
+use crate::process::Failure;
+
+/// At 5 ms a change these are 12,000: an hour of a cluster in which three things change every second.
+const ENDURANCE: Duration = Duration::from_secs(60);
+/// The interval between memory samples.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) fn follow(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+    let seen = run(testbed, &mut testbed.client("follow", time), "")?;
+    let mut sample = counts(&seen);
+    sample.extend([(Metric::Mean, seen.mean), (Metric::P99, seen.p99), (Metric::Longest, seen.max)]);
+    Ok(sample)
+}
+
+pub(super) fn toggle(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+    testbed.cost(|| run(testbed, &mut testbed.client("ask", time), "").map(|seen| seen.work(counts(&seen))))
+}
+
+pub(super) fn endure(testbed: &Testbed<'_>) -> Result<Sample, Failure> {
+    let passing = manifests::passing(testbed.backend.place.port);
+    let mut resident = Vec::new();
+    let seen = thread::scope(|scope| {
+        // A rate that leaves the proxy's core time for the changes.
+        let load = scope.spawn(|| run(testbed, testbed.client("ask", ENDURANCE).arg("-rate=5000"), &passing));
+        while !load.is_finished() {
+            resident.push(measure::resident(testbed.proxy.pid()));
+            thread::sleep(SAMPLE_INTERVAL);
+        }
+        load.join().map_err(|_| Failure::other("a thread panicked"))?
+    })?;
+    let mut sample = counts(&seen);
+    sample.extend(resident.last().map(|last| (Metric::Resident, *last)));
+    sample.extend(late_growth(&resident).map(|growth| (Metric::Growth, growth * 100.0)));
+    Ok(sample)
+}
+
+/// Runs a client that keeps rewriting the changing route, together with the manifests in `besides`.
+fn run(testbed: &Testbed<'_>, command: &mut Command, besides: &str) -> Result<ClientReport, Failure> {
+    let folder = &testbed.proxy.place.folder;
+    command.arg("-template").arg(write(folder.join("template"), manifests::changing() + besides)?);
+    client::run(testbed, command.arg("-file").arg(folder.join("manifests/changing.yaml")))
+}
+
+fn counts(seen: &ClientReport) -> Sample {
+    [(Metric::Changes, seen.changes.into()), (Metric::Wrong, seen.wrong.into())].into()
+}

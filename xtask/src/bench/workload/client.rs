@@ -1,0 +1,77 @@
+//! Load from `testing/bench/load`, which verifies every response.
+
+use std::process::Command;
+use std::time::Duration;
+
+use super::testbed::{Testbed, Work};
+use crate::bench::metric::{Metric, Sample};
+use crate::process::Failure;
+
+/// How the 64 concurrent requests use connections.
+#[derive(Clone, Copy)]
+pub(in crate::bench) enum Connections {
+    KeepAlive,
+    /// Four streams on each of 16 connections.
+    Shared,
+    /// A new connection per request.
+    New,
+    /// A new connection per request, resuming a TLS session.
+    Resumed,
+}
+
+impl Connections {
+    pub(super) fn flags(self) -> &'static [&'static str] {
+        match self {
+            Connections::KeepAlive => &[],
+            Connections::Shared => &["-connections=16", "-streams=4"],
+            Connections::New => &["-reconnect"],
+            Connections::Resumed => &["-reconnect", "-resume"],
+        }
+    }
+}
+
+/// The client's report. Latencies are in milliseconds.
+#[derive(serde::Deserialize)]
+pub(super) struct ClientReport {
+    answers: u64,
+    seconds: f64,
+    pub(super) wrong: u32,
+    pub(super) size: u64,
+    pub(super) changes: u32,
+    pub(super) mean: f64,
+    p50: f64,
+    pub(super) p99: f64,
+    p999: f64,
+    pub(super) max: f64,
+}
+
+impl ClientReport {
+    pub(super) fn require_correct(self) -> Result<ClientReport, Failure> {
+        match self.wrong {
+            0 => Ok(self),
+            wrong => Err(Failure::Other(format!("{wrong} responses were wrong, {} correct", self.answers))),
+        }
+    }
+
+    pub(super) fn work(&self, figures: impl Into<Sample>) -> Work {
+        Work { count: self.answers, seconds: self.seconds, figures: figures.into() }
+    }
+}
+
+pub(super) fn run(testbed: &Testbed<'_>, command: &mut Command) -> Result<ClientReport, Failure> {
+    serde_json::from_str(&testbed.output(command)?).map_err(Failure::other)
+}
+
+/// Reports no latencies, because at saturation they only reflect the client's own queue.
+pub(super) fn saturate(testbed: &Testbed<'_>, how: Connections, time: Duration) -> Result<Sample, Failure> {
+    testbed
+        .cost(|| Ok(run(testbed, testbed.client("ask", time).args(how.flags()))?.require_correct()?.work([])))
+}
+
+pub(super) fn pace(testbed: &Testbed<'_>, rate: f64, time: Duration) -> Result<Sample, Failure> {
+    testbed.cost(|| {
+        let seen =
+            run(testbed, testbed.client("ask", time).arg(format!("-rate={rate:.0}")))?.require_correct()?;
+        Ok(seen.work([(Metric::P50, seen.p50), (Metric::P99, seen.p99), (Metric::P999, seen.p999)]))
+    })
+}

@@ -1,0 +1,25 @@
+//! Measures the time from process start to readiness, and verifies that routes are served by then.
+
+use crate::bench::case::ProxyUnderTest;
+use crate::bench::harness::Harness;
+use crate::bench::metric::{Metric, Sample};
+use crate::bench::server::{Server, get};
+use crate::bench::site::BODY;
+use crate::measure;
+use crate::process::Failure;
+
+/// Every n-th route is requested, starting with the last, which is the most likely to be late.
+const ONE_OF: usize = 50;
+
+pub(super) fn run_once(harness: &Harness, who: &ProxyUnderTest) -> Result<Sample, Failure> {
+    let (backend, requests) = (Server::backend(harness, &who.site)?, who.site.requests());
+    let proxy = Server::proxy(harness, who, backend.place.port)?;
+    let requested = requests.lines().rev().step_by(ONE_OF).filter_map(|line| line.split_once(' '));
+    let wrong =
+        requested.filter(|(host, path)| !get(proxy.place.port, host, path).is_ok_and(|body| body == BODY));
+    Ok(Sample::from([
+        (Metric::Wrong, wrong.count() as f64),
+        (Metric::Start, proxy.start.as_secs_f64()),
+        (Metric::Resident, measure::resident(proxy.pid())),
+    ]))
+}
