@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Hints, Hostname, Origin, Transport, UpstreamTls};
+use crate::{Hints, Hostname, Origin, TrafficPolicy, Transport, UpstreamTls};
 
 /// Names a [`Cluster`]: a backend as it is spoken to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -93,6 +93,17 @@ pub struct Cluster {
     pub key: ClusterKey,
     /// How TLS is spoken to it; nothing is in clear.
     pub tls: Option<Arc<UpstreamTls>>,
+    /// Connect timeout and load balancing.
+    #[serde(skip_serializing_if = "TrafficPolicy::is_default")]
+    pub policy: TrafficPolicy,
+}
+
+impl Cluster {
+    /// A cluster with the default traffic policy.
+    #[must_use]
+    pub fn new(key: ClusterKey, tls: Option<Arc<UpstreamTls>>) -> Cluster {
+        Cluster { key, tls, policy: TrafficPolicy::default() }
+    }
 }
 
 /// The instances of a backend.

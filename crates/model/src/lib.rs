@@ -14,26 +14,22 @@
 #![forbid(unsafe_code)]
 
 mod access_log;
-mod auth;
 mod backend_tls_defaults;
 mod certificate;
 mod cluster;
-mod cors;
-mod filter;
+mod filters;
+mod header;
 mod hostname;
 mod key_type;
 mod l4_route;
 mod listener;
-mod listener_filters;
 mod matching;
-mod mirror;
 mod origin;
 mod path;
 mod path_variants;
 mod pattern;
 mod pem;
 mod protection;
-mod redirect;
 mod retry;
 mod route;
 mod serial;
@@ -41,6 +37,7 @@ mod shared_list;
 mod shared_map;
 mod tls;
 mod topology;
+mod traffic_policy;
 mod trust;
 mod tuning;
 mod upstream_scope;
@@ -53,28 +50,29 @@ use std::sync::Arc;
 pub use access_log::{
     AccessLog, Field, FormatError, FormatString, LogFormat, LogSubject, Operator, Part, StartTime,
 };
-pub use auth::{AuthProtocol, ExternalAuth};
 pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use certificate::{Certificate, CertificateError};
 pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,
 };
-pub use cors::{Cors, Listed, OriginPattern, Origins};
-pub use filter::{Filter, HeaderModifier, HeaderName, HeaderValue, PathRewrite, RewriteUrl};
+pub use filters::{
+    AuthProtocol, Compression, ContentCoding, Cors, ExternalAuth, Filter, FilterChain, FilterKind,
+    FilterKinds, FilterMove, FilterOrder, FilterPlace, HeaderModifier, Listed, ListenerFilters, Mirror,
+    MirrorShare, OriginPattern, Origins, PathRewrite, Redirect, RedirectPortTooHigh, RedirectTarget,
+    RewriteUrl,
+};
+pub use header::{HeaderName, HeaderValue};
 pub use hostname::{HostPattern, HostRank, Hostname};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
 pub use listener::{Listener, ListenerChange, ListenerId, ListenerProtocol, Port, RouteOrder};
-pub use listener_filters::ListenerFilters;
 pub use matching::{CallMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
-pub use mirror::{Mirror, MirrorShare};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
 pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
 pub use pattern::{Pattern, PatternError};
 pub use pem::PemMistake;
 pub use protection::Protection;
-pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use retry::Retry;
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};
 pub use shared_list::{Difference, Items, SharedList};
@@ -84,10 +82,11 @@ pub use tls::{
     TlsVersion,
 };
 pub use topology::{Hints, Locality, Selection};
+pub use traffic_policy::{HashKey, LoadBalancer, TrafficPolicy};
 pub use trust::{CaBundle, CaError, CaSet};
 pub use tuning::{
-    Exposition, FilterMove, FilterPlace, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
-    Share, SpanNames, Statistics, Tag, Tracer, Tracing, Tuning,
+    Exposition, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler, Share, SpanNames, Statistics,
+    Tag, Tracer, Tracing, Tuning,
 };
 pub use upstream_scope::UpstreamScope;
 pub use upstream_tls::{SubjectName, Trust, UpstreamName, UpstreamTls};

@@ -14,10 +14,7 @@ pub enum Protection<'r> {
 impl Rule {
     /// The protections of the rule and of its backends. Both engines and `explain` take them from here.
     pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
-        let backends = match &self.action {
-            Action::Forward(forward) => forward.backends.as_slice(),
-            Action::Redirect(_) | Action::Fail(_) => &[],
-        };
+        let backends = self.backends();
         let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
         let of_filters = filters.filter_map(|filter| match filter {
             Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
@@ -25,7 +22,8 @@ impl Rule {
             | Filter::ResponseHeaders(_)
             | Filter::Rewrite(_)
             | Filter::Cors(_)
-            | Filter::Mirror(_) => None,
+            | Filter::Mirror(_)
+            | Filter::Compression(_) => None,
         });
         self.is_closed().then_some(Protection::Closed).into_iter().chain(of_filters)
     }

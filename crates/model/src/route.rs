@@ -6,7 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Age, ClusterKey, Cors, ExternalAuth, Filter, HostPattern, Match, Mirror, Origin, Redirect, Retry, RuleId,
+    Age, ClusterKey, Cors, ExternalAuth, Filter, FilterKinds, HostPattern, Match, Mirror, Origin, Redirect,
+    Retry, RuleId,
 };
 
 /// A route as one listener takes it.
@@ -43,42 +44,49 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// The kinds of its own filters and of its backends' filters.
+    #[must_use]
+    pub fn filter_kinds(&self) -> FilterKinds {
+        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
+        self.filters.iter().chain(of_backends).map(Filter::kind).collect()
+    }
+
+    /// Its backends. Empty unless it forwards requests.
+    #[must_use]
+    pub fn backends(&self) -> &[WeightedBackend] {
+        match &self.action {
+            Action::Forward(forward) => &forward.backends,
+            Action::Redirect(_) | Action::Fail(_) => &[],
+        }
+    }
+
     /// Who is asked whether a request may pass, in order.
     pub fn auths(&self) -> impl Iterator<Item = &ExternalAuth> {
-        self.filters.iter().filter_map(|filter| match filter {
-            Filter::Auth(auth) => Some(auth),
-            _ => None,
-        })
+        self.filters
+            .iter()
+            .filter_map(|filter| if let Filter::Auth(auth) = filter { Some(auth) } else { None })
     }
 
     /// Where copies of requests go.
     pub fn mirrors(&self) -> impl Iterator<Item = &Mirror> {
-        self.filters.iter().filter_map(|filter| match filter {
-            Filter::Mirror(mirror) => Some(mirror),
-            _ => None,
-        })
+        self.filters
+            .iter()
+            .filter_map(|filter| if let Filter::Mirror(mirror) = filter { Some(mirror) } else { None })
     }
 
     /// The clusters that it leads to, some of them perhaps more than once.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
-        let backends = match &self.action {
-            Action::Forward(forward) => forward.backends.as_slice(),
-            Action::Redirect(_) | Action::Fail(_) => &[],
-        };
+        let backends = self.backends();
         // Who fails every request asks nobody, and copies none.
         let serves = !matches!(self.action, Action::Fail(_));
-        let beside =
-            self.mirrors().map(|mirror| &mirror.cluster).chain(self.auths().map(|auth| &auth.cluster));
+        let beside = self.filters.iter().filter_map(Filter::cluster);
         backends.iter().filter_map(WeightedBackend::cluster).chain(beside.filter(move |_| serves))
     }
 
     /// What browsers are told about requests of other origins, if anything.
     #[must_use]
     pub fn cors(&self) -> Option<&Cors> {
-        self.filters.iter().find_map(|filter| match filter {
-            Filter::Cors(cors) => Some(cors),
-            _ => None,
-        })
+        self.filters.iter().find_map(|filter| if let Filter::Cors(cors) = filter { Some(cors) } else { None })
     }
 }
 

@@ -4,15 +4,13 @@ mod log_service;
 mod metric_sink;
 mod tracing;
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
 pub use log_service::{LogService, LogServiceKind};
 pub use metric_sink::MetricSink;
 pub use tracing::{Sampler, Share, SpanNames, Tag, Tracer, Tracing};
 
-use crate::{AccessLog, ClusterKey};
+use crate::{AccessLog, ClusterKey, FilterMove};
 
 /// What a proxy does for a listener beside serving it, as far as its engine can. Listeners of one port are tuned alike.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -56,26 +54,6 @@ pub enum Exposition {
     Hidden,
     /// Compressed by gzip for those who take it, from so many bytes on.
     Gzip(u64),
-}
-
-/// A filter and its new place. A move that names a filter which is not there has no effect.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct FilterMove {
-    /// The filter, by Envoy's name for its kind.
-    pub filter: Arc<str>,
-    /// Where it goes.
-    pub place: FilterPlace,
-}
-
-/// A place among filters.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum FilterPlace {
-    /// Right before the first of this kind.
-    Before(Arc<str>),
-    /// Right after the last of this kind.
-    After(Arc<str>),
 }
 
 /// What is counted beside what always is.

@@ -36,7 +36,7 @@ impl Filters {
                 Filter::RequestHeaders(modifier) => compiled.request.extend(modifier),
                 Filter::ResponseHeaders(modifier) => compiled.response.extend(modifier),
                 Filter::Rewrite(rewrite) => compiled.rewrite = Some(rewrite.clone()),
-                Filter::Mirror(_) | Filter::Auth(_) => {} // no change of the request by itself
+                Filter::Mirror(_) | Filter::Auth(_) | Filter::Compression(_) => {} // no change of the request by itself
                 Filter::Cors(cors) => compiled.cors = Some(Box::new(CompiledCors::compile(cors))),
             }
         }

@@ -137,7 +137,7 @@ impl Query for ClusterOf {
     type Value = Arc<Cluster>;
 
     fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
-        Arc::new(Cluster { key: self.key.clone(), tls: tls(view, &self.key) })
+        Arc::new(Cluster::new(self.key.clone(), tls(view, &self.key)))
     }
 }
 

@@ -183,6 +183,10 @@ impl Url<'_> {
             },
             Filter::Auth(auth) => view_of_auth(auth, self.path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, question)),
+            Filter::Compression(compression) => FilterView::Compression {
+                codings: compression.codings.iter().map(|coding| coding.token().to_owned()).collect(),
+                min_length: compression.min_length,
+            },
         }
     }
 

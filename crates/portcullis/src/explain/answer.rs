@@ -173,6 +173,12 @@ pub(crate) enum FilterView {
         #[serde(skip_serializing_if = "Option::is_none")]
         path: Option<Change>,
     },
+    #[serde(rename_all = "camelCase")]
+    Compression {
+        codings: Vec<String>,
+        /// In bytes.
+        min_length: u32,
+    },
     RequestMirror {
         object: Object,
         #[serde(skip_serializing_if = "Option::is_none")]

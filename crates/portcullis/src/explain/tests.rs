@@ -99,7 +99,7 @@ fn model(listeners: Vec<Arc<Listener>>) -> Model {
         let key = cluster(service);
         Arc::make_mut(&mut model.endpoints)
             .insert(key.endpoints.clone(), Arc::new(Endpoints { key: key.endpoints.clone(), endpoints }));
-        Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster { key, tls: None }));
+        Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster::new(key, None)));
     }
     for listener in listeners {
         let address = BindAddress::tcp(IpAddr::V4(Ipv4Addr::UNSPECIFIED), listener.port);

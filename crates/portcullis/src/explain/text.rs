@@ -184,6 +184,9 @@ fn filter(filter: &FilterView) -> String {
             }
         }
         FilterView::Cors(cors) => cors_text(cors),
+        FilterView::Compression { codings, min_length } => {
+            format!("compress responses of {min_length} bytes or more with {}", codings.join(", "))
+        }
     }
 }
 

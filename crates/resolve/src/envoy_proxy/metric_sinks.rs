@@ -52,7 +52,7 @@ pub(crate) fn metric_collectors(view: &View<'_>, governing: &Governing) -> Vec<M
         let named = endpoints.endpoints.iter().any(|endpoint| is_name(&endpoint.address));
         let own = view.get(&ClusterOf { key: sink.cluster.clone() });
         let tls = own.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
-        let cluster = Arc::new(Cluster { key: own.key.clone(), tls });
+        let cluster = Arc::new(Cluster::new(own.key.clone(), tls));
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
     of(view, governing).into_iter().map(collector).collect()

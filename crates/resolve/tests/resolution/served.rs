@@ -191,6 +191,7 @@ fn filter(filter: &Filter) -> String {
         }
         Filter::Cors(cors) => format!("cors {}", cors_text(cors)),
         Filter::Auth(auth) => auth_text(auth),
+        Filter::Compression(compression) => format!("compress {:?}", compression.codings),
         Filter::Mirror(Mirror { cluster, share, .. }) => {
             let MirrorShare { numerator, denominator } = share;
             format!("mirror {numerator}/{denominator} to {}", cluster.endpoints.origin.name)

@@ -88,7 +88,7 @@ fn model() -> Model {
     let mut model = Model::default();
     for number in 1..=PORTS {
         model.ports.insert(address(number), Port { listeners: vec![listener(number, "/a")].into() }.into());
-        let known = Cluster { key: cluster(number), tls: None };
+        let known = Cluster::new(cluster(number), None);
         Arc::make_mut(&mut model.clusters).insert(cluster(number), Arc::new(known));
         Arc::make_mut(&mut model.endpoints).insert(backend(number), endpoints(number, 8080));
     }
@@ -114,7 +114,7 @@ fn what_a_change_does_not_touch_is_not_encoded_again() {
     assert_eq!(encoded(&mut translator, &model), 1, "the endpoints");
     model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")].into() }.into());
     assert_eq!(encoded(&mut translator, &model), 2, "the listener, and the table of its routes");
-    Arc::make_mut(&mut model.clusters).insert(cluster(4), Arc::new(Cluster { key: cluster(4), tls: None }));
+    Arc::make_mut(&mut model.clusters).insert(cluster(4), Arc::new(Cluster::new(cluster(4), None)));
     assert_eq!(encoded(&mut translator, &model), 1, "the cluster");
 }
 
@@ -170,7 +170,7 @@ fn a_backend_that_comes_to_speak_tls_is_shown_a_certificate() {
     model.ports.insert(address(1), Port { listeners: vec![Arc::new(shown)].into() }.into());
     let own = certificate(2);
     for tls in [None, Some(tls(None)), Some(tls(Some(&own))), Some(tls(None)), None] {
-        let spoken = Cluster { key: cluster(1), tls: tls.map(Arc::new) };
+        let spoken = Cluster::new(cluster(1), tls.map(Arc::new));
         Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(spoken));
         keeps_what_would_be_made(&mut translator, &model);
     }

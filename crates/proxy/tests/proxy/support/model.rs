@@ -286,7 +286,7 @@ impl Gateway {
                 let tls = self.tls.get(name).filter(|_| guarded).cloned();
                 let endpoints = Endpoints { key: key.endpoints.clone(), endpoints: all.clone() };
                 Arc::make_mut(&mut model.endpoints).insert(key.endpoints.clone(), Arc::new(endpoints));
-                Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster { key, tls }));
+                Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster::new(key, tls)));
             }
         }
         Arc::new(model)

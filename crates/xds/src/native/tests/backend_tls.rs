@@ -29,7 +29,7 @@ fn with_tls_backend() -> Model {
     };
     let mut model = model(Vec::new());
     Arc::make_mut(&mut model.clusters)
-        .insert(cluster(0), Arc::new(Cluster { key: cluster(0), tls: Some(Arc::new(tls)) }));
+        .insert(cluster(0), Arc::new(Cluster::new(cluster(0), Some(Arc::new(tls)))));
     model
 }
 

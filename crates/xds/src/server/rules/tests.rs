@@ -156,7 +156,7 @@ pub(in crate::server) fn table(all: &[Like]) -> Arc<Resource> {
     let address = BindAddress { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 80, transport: Transport::Tcp };
     model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)].into() }));
     for key in all.iter().filter_map(|like| backend(*like)).map(|name| cluster(&name)) {
-        let known = Arc::new(Cluster { key: key.clone(), tls: None });
+        let known = Arc::new(Cluster::new(key.clone(), None));
         Arc::make_mut(&mut model.clusters).insert(key, known);
     }
     let mut translator = Translator::new(Settings::default());

@@ -72,13 +72,13 @@ fn virtual_hosts_follow_the_names_of_their_clusters() {
     with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
     assert_eq!(made(&mut translator, &model), 3);
     let own = certificate(2);
-    let spoken = Cluster { key: cluster(1), tls: Some(Arc::new(tls(Some(&own)))) };
+    let spoken = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&own)))));
     Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(spoken));
     assert_eq!(made(&mut translator, &model), 1);
     let without = for_hosts(9, "/a", &["c.test"]);
     with_routes(&mut model, vec![without, for_hosts(2, "/b", &["b.test"])]);
     assert_eq!(made(&mut translator, &model), 2, "b and c");
-    let known = Cluster { key: cluster(9), tls: None };
+    let known = Cluster::new(cluster(9), None);
     Arc::make_mut(&mut model.clusters).insert(cluster(9), Arc::new(known));
     with_routes(&mut model, vec![for_hosts(9, "/a", &["c.test"]), for_hosts(2, "/b", &["b.test"])]);
     keeps_what_would_be_made(&mut translator, &model);

@@ -1,0 +1,68 @@
+//! Validated header names and values.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+/// A header's name: lower case, a token (RFC 9110 §5.1).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub struct HeaderName(Arc<str>);
+
+impl HeaderName {
+    /// The name in lower case, or nothing if it is no token.
+    #[must_use]
+    pub fn new(name: &str) -> Option<HeaderName> {
+        let token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+        (!name.is_empty() && name.bytes().all(token)).then(|| HeaderName(name.to_ascii_lowercase().into()))
+    }
+
+    /// The name's text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Whether the field is of one connection or frames a message (RFC 9110 §7.6.1, RFC 9112 §6): who sends a message
+    /// writes it, and no filter can.
+    #[must_use]
+    pub fn is_the_senders(&self) -> bool {
+        matches!(
+            &*self.0,
+            "connection"
+                | "content-length"
+                | "http2-settings"
+                | "keep-alive"
+                | "proxy-connection"
+                | "te"
+                | "transfer-encoding"
+                | "upgrade"
+        )
+    }
+}
+
+/// A header's value: no control characters but tab, no surrounding whitespace (RFC 9110 §5.5).
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct HeaderValue(Arc<[u8]>);
+
+impl HeaderValue {
+    /// The value without surrounding whitespace, or nothing if a byte is not allowed.
+    #[must_use]
+    pub fn new(value: &[u8]) -> Option<HeaderValue> {
+        let allowed = |byte: &u8| *byte == b'\t' || (*byte >= b' ' && *byte != 0x7f);
+        let value = value.trim_ascii();
+        value.iter().all(allowed).then(|| HeaderValue(value.into()))
+    }
+
+    /// The value's bytes.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for HeaderValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", String::from_utf8_lossy(&self.0))
+    }
+}
