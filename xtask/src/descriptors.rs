@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::process::{self, Failure};
 
 /// The generated file.
-const OUTPUT: &str = "crates/xds/src/envoy.binpb";
+const OUTPUT: &str = "crates/ads/src/envoy.binpb";
 
 pub(crate) fn run() -> Result<(), Failure> {
     let protos = types_folder()?.join("proto");

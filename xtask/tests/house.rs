@@ -19,7 +19,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-resolve", &["portcullis-api", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
     ("portcullis-proxy", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
-    ("portcullis-xds", &["portcullis-model", "portcullis-routing"]),
+    ("portcullis-ads", &["portcullis-model"]),
+    ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
+    // `wire` only for the deprecated re-exports.
+    ("portcullis-xds", &["portcullis-model", "portcullis-routing", "portcullis-ads", "portcullis-wire"]),
 ];
 
 /// Test-only crates.

@@ -7,11 +7,11 @@ mod packed;
 mod patch;
 mod protected;
 
+use portcullis_ads::{JsonError, descriptor};
 use prost_reflect::prost::Message;
 use prost_reflect::{DynamicMessage, SerializeOptions};
 use serde_json::Value;
 
-use crate::json::{JsonError, descriptor};
 pub use patch::PatchOperation;
 
 /// The message.

@@ -23,15 +23,14 @@ use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_optio
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::{
     AutoHttpConfig, ExplicitHttpConfig, UpstreamProtocolOptions,
 };
+use portcullis_ads::{JsonError, Resource};
 use portcullis_model::{Cluster, Endpoints, Origin, Statistics, UpstreamProtocol};
 use serde_json::Value;
 
-use crate::json::JsonError;
 use crate::names;
-use crate::resource::Resource;
 use crate::routes::{ClusterVariant, UsedCluster, usual_retries};
 use crate::settings::{MOST_FIELDS, Settings};
-use crate::values::{any, boolean, duration, number, same_stream, transport_socket};
+use crate::values::{any, boolean, duration, encode, number, same_stream, transport_socket};
 use crate::{endpoints, tls};
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
@@ -89,7 +88,7 @@ pub(crate) fn resource(
     if protocol != UpstreamProtocol::Udp {
         cluster.outlier_detection = Some(ejection());
     }
-    Arc::new(Resource::new(Arc::clone(name), &cluster, origins(used)))
+    Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
 
 /// A backend as the static cluster of a bootstrap, by this name there. Where it is comes by discovery, unless names have to be
@@ -128,7 +127,7 @@ fn tracked(statistics: Statistics) -> Option<TrackClusterStats> {
 pub(crate) fn no_endpoints() -> Arc<Resource> {
     let mut cluster = base(names::NO_ENDPOINTS, CONNECT_TIMEOUT);
     cluster.cluster_discovery_type = Some(inline(false));
-    Arc::new(Resource::new(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
+    Arc::new(encode(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
 }
 
 /// The type of a cluster that holds its endpoints itself, with names to be resolved or without.

@@ -7,11 +7,12 @@ use envoy_types::pb::envoy::config::core::v3::socket_address;
 use envoy_types::pb::envoy::config::endpoint::v3::{
     ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints, lb_endpoint,
 };
+use portcullis_ads::Resource;
 use portcullis_model::{EndpointAddress, Endpoints, Locality, Selection, Transport};
 
 use crate::names;
-use crate::resource::Resource;
 use crate::values;
+use crate::values::encode;
 
 /// Whether Envoy has to resolve names itself: its endpoint discovery takes addresses alone.
 pub(crate) fn has_names(endpoints: &Endpoints) -> bool {
@@ -64,5 +65,5 @@ fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
 /// The resource of a backend's endpoints.
 pub(crate) fn resource(endpoints: &Endpoints, at: &Locality) -> Arc<Resource> {
     let origins = vec![endpoints.key.origin.clone()];
-    Arc::new(Resource::new(names::endpoints(&endpoints.key), &assignment(endpoints, at), origins))
+    Arc::new(encode(names::endpoints(&endpoints.key), &assignment(endpoints, at), origins))
 }

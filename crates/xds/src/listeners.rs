@@ -19,15 +19,15 @@ use envoy_types::pb::envoy::config::listener::v3::{
 };
 use envoy_types::pb::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
 use envoy_types::pb::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
+use portcullis_ads::Resource;
 use portcullis_model::{BindAddress, Listener, Origin, Port, Transport};
 use prost::{Message, Name};
 
 use crate::access_log;
 use crate::names;
-use crate::resource::Resource;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
-use crate::values::{any, boolean, tcp};
+use crate::values::{any, boolean, encode, tcp};
 
 pub(crate) use source::ListenerSource;
 
@@ -57,7 +57,7 @@ pub(crate) fn resource(
     origins.dedup();
     let (port, settings, clusters) = (port.clone(), settings.clone(), upstreams.clusters());
     let source = ListenerSource { address: *address, port, settings, clusters };
-    Some(Arc::new(Resource { listener: Some(Arc::new(source)), ..Resource::new(name, &listener, origins) }))
+    Some(Arc::new(encode(name, &listener, origins).with_listener_recovery(Arc::new(source))))
 }
 
 fn stream(

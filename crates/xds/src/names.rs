@@ -1,12 +1,11 @@
 //! What resources are called. Names follow from what they are about alone, so that they stay when anything else changes.
 
 use std::fmt::Write;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
+pub(crate) use portcullis_ads::names::{certificate, endpoints, full, listener};
 use portcullis_model::{
-    BackendTlsDefaults, BindAddress, Certificate, ClientMode, Cluster, EndpointsKey, Listener, ListenerId,
-    Origin, Transport,
+    BackendTlsDefaults, BindAddress, Certificate, ClientMode, Cluster, Listener, ListenerId, Origin,
 };
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -19,21 +18,6 @@ pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
 
 /// A cluster that does not exist: what is sent there is answered with 500, and connections to it are closed.
 pub(crate) const ABSENT: &str = "portcullis/absent";
-
-/// A bound address.
-#[must_use]
-pub fn listener(address: &BindAddress) -> Arc<str> {
-    format!("{}/{}", SocketAddr::new(address.ip, address.port), address.transport).into()
-}
-
-/// The bound address that a listener's name is of.
-#[must_use]
-pub fn address_of(name: &str) -> Option<BindAddress> {
-    let (address, transport) = name.rsplit_once('/')?;
-    let address: SocketAddr = address.parse().ok()?;
-    let transport = [Transport::Tcp, Transport::Udp].into_iter().find(|one| one.to_string() == transport)?;
-    Some(BindAddress { ip: address.ip(), port: address.port(), transport })
-}
 
 /// The table of all listeners in clear at an address.
 pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
@@ -60,19 +44,9 @@ fn guard(of: &Listener) -> &'static str {
     if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
 }
 
-/// A listener, whoever owns it.
-pub(crate) fn full(id: &ListenerId) -> String {
-    if id.gateway == id.owner { id.to_string() } else { format!("{}/{id}", id.gateway) }
-}
-
 /// How the names of a listener's virtual hosts begin.
 pub(crate) fn host_prefix(id: &ListenerId) -> String {
     format!("{}/", full(id))
-}
-
-/// The instances of a backend.
-pub(crate) fn endpoints(key: &EndpointsKey) -> Arc<str> {
-    key.to_string().into()
 }
 
 /// A backend as it is spoken to by listeners with a client certificate and TLS defaults, in one of its variants.
@@ -110,50 +84,7 @@ pub(crate) fn shared(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }
 
-/// A certificate.
-pub(crate) fn certificate(origin: &Origin) -> Arc<str> {
-    format!("certificate:{origin}").into()
-}
-
 /// How clients are validated, by a digest of that.
 pub(crate) fn client_validation(digest: &str) -> Arc<str> {
     format!("clients:{digest}").into()
-}
-
-/// The authorities of an object.
-pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
-    format!("authorities:{origin}").into()
-}
-
-/// A route, of whose forms (see [`crate::native`]) this is one of several, counted from 0.
-pub(crate) fn route(origin: &Origin, form: usize) -> Arc<str> {
-    if form == 0 { origin.to_string().into() } else { format!("{origin}?form={form}").into() }
-}
-
-/// A rule of a route, by its place there.
-pub(crate) fn rule(route: &str, index: usize) -> Arc<str> {
-    format!("{route}#{index}").into()
-}
-
-/// The route that a rule's name is of, and its place there.
-pub(crate) fn route_of(rule: &str) -> Option<(&str, usize)> {
-    let (route, index) = rule.rsplit_once('#')?;
-    Some((route, index.parse().ok()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// What Envoy says of a listener finds the address again.
-    #[test]
-    fn an_address_is_read_from_the_name_of_its_listener() {
-        for (text, transport) in [("10.0.0.1:80", Transport::Tcp), ("[::1]:53", Transport::Udp)] {
-            let address: SocketAddr = text.parse().unwrap();
-            let address = BindAddress { ip: address.ip(), port: address.port(), transport };
-            assert_eq!(address_of(&listener(&address)), Some(address));
-        }
-        assert_eq!(address_of("10.0.0.1:80"), None);
-        assert_eq!(address_of("other"), None);
-    }
 }

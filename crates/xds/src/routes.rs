@@ -27,13 +27,13 @@ mod widened;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+use portcullis_ads::Resource;
 use portcullis_model::{
     BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, HostPattern, Listener, Locality,
     Origin, Rule, Statistics, WeightedBackend,
 };
 
 use crate::backends::Backends;
-use crate::resource::Resource;
 use crate::{clusters, names};
 
 pub(crate) use hosts::{Hostnames, domain, patterns};
@@ -41,7 +41,7 @@ pub(crate) use hosts::{Hostnames, domain, patterns};
 pub(crate) use known::HOSTS;
 pub(crate) use known::KnownHosts;
 pub(crate) use matching::{is_call, pattern_expression as path_pattern};
-pub(crate) use misdirected::{LISTENER_HEADER, misdirected};
+pub(crate) use misdirected::LISTENER_HEADER;
 pub(crate) use retry::usual as usual_retries;
 pub(crate) use rule::formatted;
 pub(crate) use source::{Instead, Source, WidenedRules};

@@ -7,12 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
     CertificateValidationContext, SdsSecretConfig, Secret, TlsCertificate, secret,
 };
+use portcullis_ads::Resource;
 use portcullis_model::Certificate;
 use rustls::pki_types::PrivateKeyDer;
 
 use crate::names;
-use crate::resource::Resource;
-use crate::values::{bytes, same_stream, text};
+use crate::values::{bytes, encode, same_stream, text};
 
 /// Characters of a line of PEM (RFC 7468 §2).
 const LINE: usize = 64;
@@ -44,15 +44,15 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     let name = names::certificate(certificate.origin());
     let secret =
         Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(certificate_of)) };
-    Arc::new(Resource::new(name, &secret, vec![certificate.origin().clone()]))
+    Arc::new(encode(name, &secret, vec![certificate.origin().clone()]))
 }
 
 /// The resource that says how clients are validated. It is named after its content, so that a change of CAs changes the filter
 /// chains and drains their connections.
 pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource> {
-    let name = names::client_validation(&Resource::new("".into(), &context, Vec::new()).version);
+    let name = names::client_validation(&encode("".into(), &context, Vec::new()).version);
     let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::ValidationContext(context)) };
-    Arc::new(Resource::new(name, &secret, Vec::new()))
+    Arc::new(encode(name, &secret, Vec::new()))
 }
 
 /// A block of PEM (RFC 7468).

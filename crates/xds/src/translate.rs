@@ -7,10 +7,10 @@ mod tests;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use portcullis_ads::{Resource, ResourceType, Snapshot};
 use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
 use crate::backends::Backends;
-use crate::resource::{Resource, ResourceType, Snapshot};
 use crate::routes::{self, KnownHosts, Scheme, Source, Upstreams, UsedCluster, UsedClusters};
 use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners, names, secrets};
@@ -177,7 +177,7 @@ fn table(
     let mut source = Source { listeners, others, scheme, clusters: Vec::new() };
     let table = source.table(name, upstreams, hosts);
     source.clusters = upstreams.clusters();
-    Arc::new(Resource { source: Some(Arc::new(source)), ..table })
+    Arc::new(table.with_table_recovery(Arc::new(source)))
 }
 
 /// The certificates that are shown to anybody.

@@ -1,6 +1,7 @@
 //! Small values of Envoy's API.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use envoy_types::pb::envoy::config::core::v3::{
@@ -9,7 +10,8 @@ use envoy_types::pb::envoy::config::core::v3::{
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher, string_matcher};
 use envoy_types::pb::google::protobuf::{self, Any};
-use portcullis_model::{Pattern, ValueMatch};
+use portcullis_ads::Resource;
+use portcullis_model::{Origin, Pattern, ValueMatch};
 use prost::{Message, Name};
 
 /// Names a message of our own after the one of Envoy's that it is encoded as.
@@ -30,6 +32,19 @@ pub(crate) use encoded_as;
 /// Packs a message. The encoding of a message without maps follows from its content.
 pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
     Any { type_url: M::type_url(), value: message.encode_to_vec() }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many resources this thread has encoded.
+    pub(crate) static ENCODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+/// Encodes a resource.
+pub(crate) fn encode<M: Message + Name>(name: Arc<str>, message: &M, origins: Vec<Origin>) -> Resource {
+    #[cfg(test)]
+    ENCODED.with(|count| count.set(count.get() + 1));
+    Resource::new(name, message, origins)
 }
 
 pub(crate) fn number(value: u32) -> protobuf::UInt32Value {

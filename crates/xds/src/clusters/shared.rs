@@ -8,12 +8,12 @@ use envoy_types::pb::envoy::config::cluster::v3::cluster::common_lb_config::{
 };
 use envoy_types::pb::envoy::config::core::v3::Locality as EnvoyLocality;
 use envoy_types::pb::envoy::config::endpoint::v3::{ClusterLoadAssignment, LocalityLbEndpoints};
+use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model, Origin, Target, WeightedBackend};
 
 use super::{CONNECT_TIMEOUT, base, inline};
 use crate::endpoints;
-use crate::resource::Resource;
-use crate::values::number;
+use crate::values::{encode, number};
 
 /// The cluster of a route's backends, each of which is a locality with its weight. The share of a backend that cannot be
 /// used is dropped: its one endpoint is a port at which nobody listens.
@@ -54,5 +54,5 @@ pub(crate) fn resource(
     });
     let targets = backends.iter().map(|backend| backend.origin.clone());
     let origins = std::iter::once(route.clone()).chain(targets).collect();
-    Arc::new(Resource::new(name, &cluster, origins))
+    Arc::new(encode(name, &cluster, origins))
 }

@@ -27,12 +27,13 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 };
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation;
 use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfig;
+use portcullis_ads::recovery::misdirected_table;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
 use super::{authority, filters, quic, tracing};
 use crate::access_log::{self, Site};
 use crate::names;
-use crate::routes::{self, LISTENER_HEADER, Upstreams, formatted, is_call};
+use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_call};
 use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream};
 
@@ -117,7 +118,7 @@ pub(super) fn misdirected(
     packed(&HttpConnectionManager {
         codec_type: CodecType::Http3.into(),
         stat_prefix: "http".to_owned(),
-        route_specifier: Some(RouteSpecifier::RouteConfig(routes::misdirected(""))),
+        route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
         http3_protocol_options: Some(http3(settings)),
         http_filters: vec![filters::router(listeners, upstreams)],
         access_log: access_log::of(listeners, Site::Requests, upstreams),

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use portcullis_ads::Resource;
 use portcullis_model::{BindAddress, Cluster, Listener, Model, Port};
 
 use crate::backends::Backends;
-use crate::resource::Resource;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
 

@@ -1,11 +1,9 @@
 //! Requests that come over the wrong connection, and are answered with 421.
 
-use envoy_types::pb::envoy::config::route::v3::{
-    DirectResponseAction, HeaderMatcher, Route, RouteConfiguration, VirtualHost, route,
-};
+use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use portcullis_model::Listener;
 
-use super::matching::{everything, header, narrowed};
+use super::matching::{header, narrowed};
 use super::{rule, shape};
 use crate::values::exact;
 use crate::{auth, names};
@@ -19,19 +17,4 @@ pub(super) fn of_other_listeners(listener: &Listener) -> shape::Route {
     let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
     let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };
     shape::Route { typed_per_filter_config: auth::skipped(), ..narrowed(rule::catching(421), &other) }
-}
-
-/// A table of this name that answers every request with 421: the client is to ask on another connection.
-pub(crate) fn misdirected(name: &str) -> RouteConfiguration {
-    let answer = route::Action::DirectResponse(DirectResponseAction {
-        status: 421,
-        ..DirectResponseAction::default()
-    });
-    let host = VirtualHost {
-        name: "misdirected".to_owned(),
-        domains: vec!["*".to_owned()],
-        routes: vec![Route { r#match: Some(everything()), action: Some(answer), ..Route::default() }],
-        ..VirtualHost::default()
-    };
-    RouteConfiguration { name: name.to_owned(), virtual_hosts: vec![host], ..RouteConfiguration::default() }
 }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portcullis_ads::Resource;
 use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
 
 use super::table::Table;
 use super::{KnownHosts, Scheme, Upstreams};
 use crate::backends::Backends;
-use crate::resource::Resource;
+use crate::values::encode;
 
 /// What stands in the place of some rules: another one, or none.
 pub(crate) type Instead = BTreeMap<RuleId, Option<Arc<Rule>>>;
@@ -75,7 +76,7 @@ impl Source {
         let table = Table { listeners, port: &self.others, scheme: self.scheme, widened };
         let table = table.build(name, upstreams, hosts);
         let origins = listeners.iter().flat_map(|listener| origins(listener)).collect();
-        Resource::new(Arc::clone(name), &table, origins)
+        encode(Arc::clone(name), &table, origins)
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::resource::Resource;
 use crate::routes::{KnownHosts, Upstreams, UsedCluster, UsedClusters, renew, same};
 
 /// A listener or route table as it was made, and from what.

@@ -14,7 +14,7 @@ use portcullis_model::{
 };
 
 use super::*;
-use crate::resource::ENCODED;
+use crate::values::ENCODED;
 
 const PORTS: u16 = 5;
 

@@ -1,6 +1,7 @@
 //! The server and a real Envoy.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
+mod bootstrap;
 mod refusals;
 mod resources;
 mod rig;

@@ -6,7 +6,7 @@ use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
-use portcullis_xds::{Event, RefusalReason, ResourceType};
+use portcullis_ads::{Event, RefusalReason, ResourceType};
 
 use crate::resources::{Draft, cluster, endpoints, free_port, listener, routes};
 use crate::rig::{self, Backend, Rig};

@@ -29,7 +29,7 @@ use envoy_types::pb::envoy::config::route::v3::{
 use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3 as http;
 use envoy_types::pb::google::protobuf::{Any, Duration, UInt32Value};
-use portcullis_xds::{Resource, ResourceType, Snapshot};
+use portcullis_ads::{Resource, ResourceType, Snapshot};
 use prost::{Message, Name};
 
 /// A snapshot that grows.

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portcullis_ads::{Audience, Event, Generation, Server};
 use portcullis_fleet::host::{Envoy, Options};
-use portcullis_xds::{Audience, Event, Generation, Server};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};

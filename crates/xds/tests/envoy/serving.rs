@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use portcullis_xds::{Audience, Event, ResourceType};
+use portcullis_ads::{Audience, Event, ResourceType};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 

@@ -1,0 +1,25 @@
+//! xDS resources, and the delta ADS server and client that carry them.
+//!
+//! It serves both Envoy and remote native proxies. It does not build their resources: `portcullis-xds` and
+//! `portcullis-wire` do.
+//!
+//! Read in this order: [`Resource`] and [`Snapshot`] (what is sent), [`Server`] (in which order, and the resulting
+//! [`Event`]s), [`recovery`] (what replaces a rejected resource), [`Client`] (the native proxy's end of the stream).
+#![forbid(unsafe_code)]
+
+mod client;
+mod json;
+mod limits;
+pub mod names;
+mod received;
+pub mod recovery;
+mod resource;
+mod server;
+
+pub use client::{Client, Held, Taker, Unreadable, Update, Versions};
+pub use json::{JsonError, REDACTED, check_json, descriptor};
+pub use received::{Received, Refused, refusal};
+pub use resource::{Resource, ResourceMap, ResourceType, Snapshot};
+pub use server::{
+    Audience, Authoriser, DroppedRule, Event, Generation, Node, Peer, RefusalReason, ServeError, Server,
+};

@@ -1,0 +1,56 @@
+//! Resource names that Envoy and native proxies have in common.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use portcullis_model::{BindAddress, EndpointsKey, ListenerId, Origin, Transport};
+
+/// A bound address.
+#[must_use]
+pub fn listener(address: &BindAddress) -> Arc<str> {
+    format!("{}/{}", SocketAddr::new(address.ip, address.port), address.transport).into()
+}
+
+/// The bound address that a listener's name is of.
+#[must_use]
+pub fn address_of(name: &str) -> Option<BindAddress> {
+    let (address, transport) = name.rsplit_once('/')?;
+    let address: SocketAddr = address.parse().ok()?;
+    let transport = [Transport::Tcp, Transport::Udp].into_iter().find(|one| one.to_string() == transport)?;
+    Some(BindAddress { ip: address.ip(), port: address.port(), transport })
+}
+
+/// A listener, whoever owns it.
+#[must_use]
+pub fn full(id: &ListenerId) -> String {
+    if id.gateway == id.owner { id.to_string() } else { format!("{}/{id}", id.gateway) }
+}
+
+/// The instances of a backend.
+#[must_use]
+pub fn endpoints(key: &EndpointsKey) -> Arc<str> {
+    key.to_string().into()
+}
+
+/// A certificate.
+#[must_use]
+pub fn certificate(origin: &Origin) -> Arc<str> {
+    format!("certificate:{origin}").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What Envoy says of a listener finds the address again.
+    #[test]
+    fn an_address_is_read_from_the_name_of_its_listener() {
+        for (text, transport) in [("10.0.0.1:80", Transport::Tcp), ("[::1]:53", Transport::Udp)] {
+            let address: SocketAddr = text.parse().unwrap();
+            let address = BindAddress { ip: address.ip(), port: address.port(), transport };
+            assert_eq!(address_of(&listener(&address)), Some(address));
+        }
+        assert_eq!(address_of("10.0.0.1:80"), None);
+        assert_eq!(address_of("other"), None);
+    }
+}

@@ -1,0 +1,127 @@
+//! Recovery from a NACK: what the server needs from the crate that built the rejected resource.
+//!
+//! Envoy keeps the version that it had, which is not enough if the rejected version protects more traffic. The server decides
+//! when to send a replacement; these traits build it, because that takes the translation from the model.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
+use envoy_types::pb::envoy::config::route::v3::{
+    DirectResponseAction, Route, RouteConfiguration, RouteMatch, VirtualHost, route,
+};
+
+use crate::resource::Resource;
+use crate::server::DroppedRule;
+
+/// Rebuilds an Envoy listener that was rejected.
+pub trait ListenerRecovery: Any + Send + Sync {
+    /// The listener without the access logs that may have caused this NACK. `None` if it has no logs left to remove.
+    fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>>;
+
+    /// What replaces the version that Envoy has. `accepted` is that version, unless Envoy received it on an earlier stream.
+    fn fallback(&self, accepted: Option<&Resource>) -> Fallback;
+}
+
+/// Rebuilds a route table that was rejected.
+pub trait RouteTableRecovery: Any + Send + Sync {
+    /// The initial state for an Envoy that has rejected nothing yet.
+    fn isolation(&self) -> Box<dyn RuleIsolation>;
+}
+
+/// Finds the rules for which one Envoy rejects one route table, by sending it variants of the table.
+pub trait RuleIsolation: Send {
+    /// The variant of `table` to send now. `accepted` is the version that Envoy has, if nothing was sent after it.
+    fn variant(&mut self, table: &Arc<Resource>, accepted: Option<&Arc<str>>) -> Arc<Resource>;
+
+    /// Handles the ACK of a version. Returns whether there is another variant to send.
+    fn ack(&mut self, version: &str) -> bool;
+
+    /// Handles the NACK of a variant.
+    fn nack(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome;
+
+    /// The replacement for Envoy's current table, if the table that it rejected as a whole protects more traffic.
+    fn fail_closed(&self) -> Option<Resource>;
+
+    /// The dropped rules, once the search is over, if they changed since the last call.
+    fn take_report(&mut self) -> Option<DroppedRulesReport>;
+
+    /// Whether any rule is dropped.
+    fn has_dropped_rules(&self) -> bool;
+
+    /// Continues on a new stream, on which Envoy reports that it has this version.
+    fn resume(&mut self, accepted: Option<&str>);
+}
+
+/// The result of a NACK of a route table.
+#[derive(Debug, PartialEq)]
+pub enum NackOutcome {
+    /// There is another variant to send.
+    Continue,
+    /// No single rule is at fault: this table is rejected as a whole.
+    TableRejected(Arc<Resource>),
+}
+
+/// The rules of a route table that one Envoy serves without.
+#[derive(Clone)]
+pub struct DroppedRulesReport {
+    /// The rules, each with Envoy's error message.
+    pub rules: Vec<DroppedRule>,
+    /// Creates the initial state for a similar Envoy, which starts without these rules and then tries them itself.
+    pub for_new_proxy: Arc<dyn Fn() -> Box<dyn RuleIsolation> + Send + Sync>,
+}
+
+impl PartialEq for DroppedRulesReport {
+    fn eq(&self, other: &DroppedRulesReport) -> bool {
+        self.rules == other.rules
+    }
+}
+
+impl fmt::Debug for DroppedRulesReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.rules.fmt(f)
+    }
+}
+
+/// What serves in the place of a rejected resource.
+#[derive(Clone, Debug)]
+pub enum Fallback {
+    /// The last version that was taken, if there is one.
+    LastGood,
+    /// The same listener without some access logs, and what Envoy said of these.
+    WithoutLogs(Arc<Resource>, Arc<str>),
+    /// The last version that was taken, in which what the rejected one protects is closed.
+    Closed(Arc<Resource>),
+    /// Nothing.
+    Removed,
+}
+
+impl Fallback {
+    /// What was made to be sent.
+    pub(crate) fn resource(&self) -> Option<&Arc<Resource>> {
+        match self {
+            Fallback::WithoutLogs(resource, _) | Fallback::Closed(resource) => Some(resource),
+            Fallback::LastGood | Fallback::Removed => None,
+        }
+    }
+}
+
+/// A route table that responds 421 to every request, so that clients retry on a new connection.
+#[must_use]
+pub fn misdirected_table(name: &str) -> RouteConfiguration {
+    let response = DirectResponseAction { status: 421, ..DirectResponseAction::default() };
+    let path_specifier = Some(PathSpecifier::Prefix(String::new()));
+    let route = Route {
+        r#match: Some(RouteMatch { path_specifier, ..RouteMatch::default() }),
+        action: Some(route::Action::DirectResponse(response)),
+        ..Route::default()
+    };
+    let host = VirtualHost {
+        name: "misdirected".to_owned(),
+        domains: vec!["*".to_owned()],
+        routes: vec![route],
+        ..VirtualHost::default()
+    };
+    RouteConfiguration { name: name.to_owned(), virtual_hosts: vec![host], ..RouteConfiguration::default() }
+}

@@ -1,0 +1,246 @@
+//! Resources as they go over the wire, and the whole of them at one moment.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use envoy_types::pb::google::protobuf::Any;
+use portcullis_model::Origin;
+use prost::{Message, Name};
+use sha2::{Digest, Sha256};
+
+use crate::recovery::{ListenerRecovery, RouteTableRecovery};
+
+/// Bytes of a digest that make a version: no two versions of one resource are alike by chance.
+const VERSION_BYTES: usize = 12;
+
+/// Who subscribes to resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Engine {
+    /// An Envoy.
+    Envoy,
+    /// A proxy of ours.
+    Native,
+}
+
+/// The types of resources that proxies subscribe to: Envoy's, and those of our own proxies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ResourceType {
+    /// `Secret`: certificates with their keys, and authorities.
+    Secret,
+    /// `Cluster`: how a backend is spoken to.
+    Cluster,
+    /// `ClusterLoadAssignment`: where a backend's instances are.
+    Endpoints,
+    /// `Listener`: what is bound, and what is spoken there.
+    Listener,
+    /// `RouteConfiguration`: which requests go where.
+    Routes,
+    /// A certificate with its key, or the authorities of one object.
+    NativeSecret,
+    /// How a backend is spoken to.
+    NativeCluster,
+    /// Where a backend's instances are.
+    NativeEndpoints,
+    /// A rule of a route.
+    NativeRule,
+    /// A route without its rules, and which listeners take it.
+    NativeRoute,
+    /// A listener without its routes.
+    NativeListener,
+    /// What is bound, and its listeners.
+    NativePort,
+}
+
+impl ResourceType {
+    /// Envoy's, in the order in which additions are sent: what is referred to comes before what refers to it ("make before
+    /// break").
+    pub const ENVOY: [ResourceType; 5] = [
+        ResourceType::Secret,
+        ResourceType::Cluster,
+        ResourceType::Endpoints,
+        ResourceType::Listener,
+        ResourceType::Routes,
+    ];
+
+    /// Those of our own proxies, in that order.
+    pub const NATIVE: [ResourceType; 7] = [
+        ResourceType::NativeSecret,
+        ResourceType::NativeCluster,
+        ResourceType::NativeEndpoints,
+        ResourceType::NativeRule,
+        ResourceType::NativeRoute,
+        ResourceType::NativeListener,
+        ResourceType::NativePort,
+    ];
+
+    /// The type's name in discovery requests.
+    #[must_use]
+    pub const fn url(self) -> &'static str {
+        match self {
+            ResourceType::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+            ResourceType::Cluster => "type.googleapis.com/envoy.config.cluster.v3.Cluster",
+            ResourceType::Endpoints => "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+            ResourceType::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
+            ResourceType::Routes => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
+            ResourceType::NativeSecret => "type.portcullis.dev/v1.Secret",
+            ResourceType::NativeCluster => "type.portcullis.dev/v1.Cluster",
+            ResourceType::NativeEndpoints => "type.portcullis.dev/v1.Endpoints",
+            ResourceType::NativeRule => "type.portcullis.dev/v1.Rule",
+            ResourceType::NativeRoute => "type.portcullis.dev/v1.Route",
+            ResourceType::NativeListener => "type.portcullis.dev/v1.Listener",
+            ResourceType::NativePort => "type.portcullis.dev/v1.Port",
+        }
+    }
+
+    /// The type of a name in discovery requests.
+    #[must_use]
+    pub fn of_url(url: &str) -> Option<ResourceType> {
+        let all = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
+        all.into_iter().find(|kind| kind.url() == url)
+    }
+
+    /// Whose type it is.
+    pub(crate) fn engine(self) -> Engine {
+        if ResourceType::NATIVE.contains(&self) { Engine::Native } else { Engine::Envoy }
+    }
+
+    /// Whether it tells where backends are, which is sent without waiting for anything.
+    pub(crate) fn is_endpoints(self) -> bool {
+        matches!(self, ResourceType::Endpoints | ResourceType::NativeEndpoints)
+    }
+}
+
+/// A resource in its encoded form.
+#[derive(Clone)]
+pub struct Resource {
+    /// Its name, unique within its type.
+    pub name: Arc<str>,
+    /// Follows from the content alone: equal content has an equal version in every process.
+    pub version: Arc<str>,
+    /// The content. That of a Secret holds key material.
+    pub body: Any,
+    /// The objects that it was made from, for whoever has to be told that it was refused.
+    pub origins: Vec<Origin>,
+    /// How to rebuild it without some rules, if it is a route table.
+    pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
+    /// How to rebuild it with changes, if it is an Envoy listener.
+    pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
+}
+
+impl PartialEq for Resource {
+    /// By content: what it was made from says no more.
+    fn eq(&self, other: &Resource) -> bool {
+        (&self.name, &self.body, &self.origins) == (&other.name, &other.body, &other.origins)
+    }
+}
+
+impl Resource {
+    /// Encodes a resource. `message` encodes alike whenever it is equal: it has no maps with more than one entry.
+    #[must_use]
+    pub fn new<M: Message + Name>(name: Arc<str>, message: &M, origins: Vec<Origin>) -> Resource {
+        Resource::with_body(name, Any { type_url: M::type_url(), value: message.encode_to_vec() }, origins)
+    }
+
+    /// Wraps a body that is already encoded.
+    #[must_use]
+    pub fn encoded(kind: ResourceType, name: Arc<str>, value: Vec<u8>, origins: Vec<Origin>) -> Resource {
+        Resource::with_body(name, Any { type_url: kind.url().to_owned(), value }, origins)
+    }
+
+    fn with_body(name: Arc<str>, body: Any, origins: Vec<Origin>) -> Resource {
+        let digest = Sha256::digest(&body.value);
+        let version: String = digest.iter().take(VERSION_BYTES).map(|byte| format!("{byte:02x}")).collect();
+        Resource { name, version: version.into(), body, origins, table: None, listener: None }
+    }
+
+    /// Lets the server rebuild this route table if Envoy rejects it.
+    #[must_use]
+    pub fn with_table_recovery(self, recovery: Arc<dyn RouteTableRecovery>) -> Resource {
+        Resource { table: Some(recovery), ..self }
+    }
+
+    /// Lets the server rebuild this listener if Envoy rejects it.
+    #[must_use]
+    pub fn with_listener_recovery(self, recovery: Arc<dyn ListenerRecovery>) -> Resource {
+        Resource { listener: Some(recovery), ..self }
+    }
+
+    /// What [`Resource::with_table_recovery`] attached, if it is a `T`.
+    #[must_use]
+    pub fn table_recovery<T: RouteTableRecovery>(&self) -> Option<Arc<T>> {
+        let recovery: Arc<dyn std::any::Any + Send + Sync> = self.table.clone()?;
+        recovery.downcast().ok()
+    }
+
+    /// What [`Resource::with_listener_recovery`] attached, if it is a `T`.
+    #[must_use]
+    pub fn listener_recovery<T: ListenerRecovery>(&self) -> Option<Arc<T>> {
+        let recovery: Arc<dyn std::any::Any + Send + Sync> = self.listener.clone()?;
+        recovery.downcast().ok()
+    }
+}
+
+impl fmt::Debug for Resource {
+    /// Without the content, which may hold keys.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.name, self.version)
+    }
+}
+
+/// The resources of one type, by name.
+pub type ResourceMap = BTreeMap<Arc<str>, Arc<Resource>>;
+
+/// Everything that a proxy is to have. Equal resources of successive snapshots are the same allocation.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Snapshot {
+    resources: BTreeMap<ResourceType, Arc<ResourceMap>>,
+}
+
+impl Snapshot {
+    /// The resources of a type.
+    pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = &Arc<Resource>> {
+        self.resources.get(&kind).into_iter().flat_map(|resources| resources.values())
+    }
+
+    /// A resource by its name.
+    #[must_use]
+    pub fn get(&self, kind: ResourceType, name: &str) -> Option<&Arc<Resource>> {
+        self.resources.get(&kind)?.get(name)
+    }
+
+    /// The resources of a type, by name.
+    #[must_use]
+    pub fn all(&self, kind: ResourceType) -> Option<&Arc<ResourceMap>> {
+        self.resources.get(&kind)
+    }
+
+    /// Replaces the resources of a type.
+    pub fn put(&mut self, kind: ResourceType, resources: Arc<ResourceMap>) {
+        self.resources.insert(kind, resources);
+    }
+
+    /// Replaces the resources of a type by these. What is equal to what was there stays that allocation, and so does the whole
+    /// if all of it is.
+    pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
+        let before = self.resources.get(&kind);
+        let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
+        let mut resources: ResourceMap = named.collect();
+        let (mut earlier, mut same) = (before.into_iter().flat_map(|before| before.iter()).peekable(), true);
+        for (name, resource) in &mut resources {
+            while earlier.next_if(|(gone, _)| *gone < name).is_some() {}
+            match earlier.next_if(|(other, known)| *other == name && known.version == resource.version) {
+                Some((_, known)) => *resource = Arc::clone(known),
+                None => same = false,
+            }
+        }
+        if !(same && before.is_some_and(|before| before.len() == resources.len())) {
+            self.put(kind, Arc::new(resources));
+        }
+    }
+
+    /// Whether it is for proxies of another engine alone: to these it says nothing.
+    pub(crate) fn is_foreign_to(&self, engine: Engine) -> bool {
+        !self.resources.is_empty() && self.resources.keys().all(|kind| kind.engine() != engine)
+    }
+}

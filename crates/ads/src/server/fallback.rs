@@ -1,0 +1,40 @@
+//! Chooses what replaces a listener or cluster that Envoy rejected.
+
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::cluster::v3::Cluster;
+use prost::Message;
+
+use super::event::RefusalReason;
+use super::refusal::Refusal;
+use crate::recovery::Fallback;
+use crate::resource::{Resource, ResourceType};
+
+/// The listener that was `sent`, without some access logs. `tried` is the fallback that `sent` was, if any.
+pub(crate) fn without_logs(sent: &Resource, refusal: &Refusal, tried: Option<&Fallback>) -> Option<Fallback> {
+    let listener = sent.listener.as_ref().filter(|_| refusal.reason == RefusalReason::Invalid)?;
+    let resource = listener.without_logs(&refusal.message)?;
+    let message = match tried {
+        Some(Fallback::WithoutLogs(_, before)) => format!("{before}; {}", refusal.message).into(),
+        _ => Arc::clone(&refusal.message),
+    };
+    (resource.version != sent.version).then_some(Fallback::WithoutLogs(resource, message))
+}
+
+/// What replaces the version that Envoy has. `accepted` is that version, unless Envoy received it on an earlier stream.
+pub(crate) fn protecting(rejected: &Resource, accepted: Option<&Resource>) -> Fallback {
+    if rejected.body.type_url == ResourceType::Cluster.url() {
+        let wanted = backend_tls(rejected);
+        let is_weaker = wanted.is_some() && wanted != accepted.and_then(backend_tls);
+        return if is_weaker { Fallback::Removed } else { Fallback::LastGood };
+    }
+    rejected.listener.as_ref().map_or(Fallback::LastGood, |listener| listener.fallback(accepted))
+}
+
+/// A cluster reduced to its TLS settings. `None` if it uses plaintext.
+fn backend_tls(cluster: &Resource) -> Option<Cluster> {
+    let Cluster { transport_socket, transport_socket_matches, .. } =
+        Cluster::decode(&*cluster.body.value).ok()?;
+    let tls = Cluster { transport_socket, transport_socket_matches, ..Cluster::default() };
+    (tls != Cluster::default()).then_some(tls)
+}

@@ -1,0 +1,109 @@
+//! What an Envoy's words of refusal say about the resources of the response that it refused as a whole.
+
+use std::sync::Arc;
+
+use super::event::RefusalReason;
+use crate::received;
+use crate::resource::Resource;
+
+/// What begins the list of what was refused, in the words of Envoy's CDS and LDS and of our own proxies, and what stands
+/// between two of it.
+const LISTS: [(&str, &str); 3] = [
+    ("Error adding/updating cluster(s) ", ", "),
+    ("Error adding/updating listener(s) ", "\n"),
+    (received::REFUSED, "\n"),
+];
+
+/// A resource that was refused.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Refusal {
+    pub(crate) resource: Arc<Resource>,
+    pub(crate) reason: RefusalReason,
+    pub(crate) message: Arc<str>,
+}
+
+impl Refusal {
+    pub(crate) fn new(resource: Arc<Resource>, message: &str) -> Refusal {
+        let reason = match message.contains("cannot bind") {
+            true => RefusalReason::CannotBind,
+            false => RefusalReason::Invalid,
+        };
+        Refusal { resource, reason, message: message.into() }
+    }
+}
+
+/// Whether the message names a part of a response, the rest of which was taken.
+pub(crate) fn is_of_a_part(message: &str) -> bool {
+    message.starts_with(received::REFUSED)
+}
+
+/// Those of `resources` that the message names as refused, each with what it says of it. Envoy names what it refuses of
+/// listeners and clusters once it could read the response; of anything else, and of what breaks the rules of its proto
+/// files, it says only what is wrong.
+pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Refusal> {
+    let list = LISTS.iter().find_map(|(start, separator)| Some((message.split_once(start)?.1, separator)));
+    let Some((list, separator)) = list else {
+        return Vec::new();
+    };
+    let mut found: Vec<(usize, &Arc<Resource>)> = resources
+        .iter()
+        .filter_map(|resource| Some((entry(list, separator, &resource.name)?, resource)))
+        .collect();
+    found.sort_by_key(|(start, _)| *start);
+    let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
+    let part = |start: usize, end: usize, name: &str| {
+        let words = list.get(start + name.len() + 2..end).unwrap_or_default();
+        words.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
+    };
+    let refusals = found.iter().zip(ends);
+    refusals.map(|((start, r), end)| Refusal::new(Arc::clone(r), &part(*start, end, &r.name))).collect()
+}
+
+/// Where the entry of a name begins.
+fn entry(list: &str, separator: &str, name: &str) -> Option<usize> {
+    let starts = |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
+    list.match_indices(name)
+        .map(|(at, _)| at)
+        .find(|&at| starts(at) && list.get(at + name.len()..).is_some_and(|rest| rest.starts_with(": ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use envoy_types::pb::envoy::config::listener::v3::Listener;
+
+    use super::*;
+
+    fn resource(name: &str) -> Arc<Resource> {
+        let listener = Listener { name: name.to_owned(), ..Listener::default() };
+        Arc::new(Resource::new(name.into(), &listener, Vec::new()))
+    }
+
+    fn blamed(message: &str, names: &[&str]) -> Vec<(String, RefusalReason, String)> {
+        let resources: Vec<_> = names.iter().map(|name| resource(name)).collect();
+        let named = named(message, &resources).into_iter();
+        named.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
+    }
+
+    /// The words of Envoy 1.40 for one listener, two, and two clusters; a name that is part of another is not blamed.
+    #[test]
+    fn the_named_are_blamed() {
+        let bind =
+            "Error adding/updating listener(s) b: cannot bind '127.0.0.1:80': Address already in use\n";
+        let said = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
+        assert_eq!(blamed(bind, &["a", "b", "b2"]), [("b".to_owned(), RefusalReason::CannotBind, said)]);
+
+        let two = "Error adding/updating listener(s) x: no filter, or b: none\ny: no address\n";
+        let invalid = |name: &str, said: &str| (name.to_owned(), RefusalReason::Invalid, said.to_owned());
+        let both = [invalid("x", "no filter, or b: none"), invalid("y", "no address")];
+        assert_eq!(blamed(two, &["y", "x", "z"]), both);
+
+        let clusters = "Error adding/updating cluster(s) x: no type, y: no hosts";
+        assert_eq!(blamed(clusters, &["x", "y"]), [invalid("x", "no type"), invalid("y", "no hosts")]);
+    }
+
+    /// Nobody is blamed for what names nobody.
+    #[test]
+    fn an_unnamed_refusal_blames_nobody() {
+        assert_eq!(blamed("Proto constraint validation failed (x: value is required)", &["x"]), []);
+    }
+}

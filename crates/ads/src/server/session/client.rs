@@ -1,0 +1,197 @@
+//! A proxy for tests: it takes responses when it is told to, and answers or does not.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use envoy_types::pb::envoy::service::discovery::v3::{
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as Sent,
+};
+use envoy_types::pb::google::rpc::Status;
+
+use super::{Notice, Refused, Session};
+use crate::received;
+use crate::resource::{Engine, ResourceType};
+use crate::server::edition::Edition;
+
+/// How a client answers a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Manner {
+    /// It acknowledges what it takes, and refuses what is poisoned with words that name it. An Envoy refuses the whole response
+    /// with that, a proxy of ours takes the rest.
+    Named,
+    /// It does not say what it refused.
+    Nameless,
+    /// It takes what is good and does not say so.
+    Silent,
+}
+
+pub(super) struct Client {
+    engine: Engine,
+    pub(super) session: Session,
+    pub(super) now: Instant,
+    pub(super) newest: Edition,
+    /// What it has: the version under a type and a name.
+    pub(super) has: BTreeMap<(ResourceType, String), String>,
+    pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
+    pub(super) notices: Vec<Notice>,
+    inbox: VecDeque<DeltaDiscoveryResponse>,
+    poisoned: BTreeSet<String>,
+}
+
+impl Client {
+    /// It subscribes to all clusters and listeners, as Envoy does.
+    pub(super) fn new(poisoned: BTreeSet<String>) -> Client {
+        Client::of(Engine::Envoy, poisoned)
+    }
+
+    /// One of ours subscribes to everything.
+    pub(super) fn of(engine: Engine, poisoned: BTreeSet<String>) -> Client {
+        let mut client = Client {
+            engine,
+            session: Session::new(engine, Refused::default()),
+            now: Instant::now(),
+            newest: Edition::default(),
+            has: BTreeMap::new(),
+            names: BTreeMap::new(),
+            notices: Vec::new(),
+            inbox: VecDeque::new(),
+            poisoned,
+        };
+        client.reconnect();
+        client
+    }
+
+    /// A new stream, on which it says what it has and wants.
+    pub(super) fn reconnect(&mut self) {
+        self.session = Session::new(self.engine, self.session.refused());
+        self.inbox.clear();
+        self.session.publish(self.newest.clone());
+        for kind in kinds(self.engine) {
+            let of_kind = self.has.iter().filter(|((k, _), _)| *k == kind);
+            let versions: HashMap<_, _> = of_kind.map(|((_, n), v)| (n.clone(), v.clone())).collect();
+            let names: Vec<_> = self.names.get(&kind).into_iter().flatten().cloned().collect();
+            if is_wildcard(kind) || !names.is_empty() {
+                self.request(kind, |request| {
+                    request.initial_resource_versions = versions;
+                    request.resource_names_subscribe = names;
+                });
+            }
+        }
+    }
+
+    pub(super) fn publish(&mut self, edition: Edition) {
+        self.newest = edition.clone();
+        self.session.publish(edition);
+    }
+
+    pub(super) fn subscribe(&mut self, kind: ResourceType, name: &str) {
+        self.names.entry(kind).or_default().insert(name.to_owned());
+        self.has.remove(&(kind, name.to_owned())); // it may have forgotten
+        self.request(kind, |request| request.resource_names_subscribe.push(name.to_owned()));
+    }
+
+    pub(super) fn unsubscribe(&mut self, kind: ResourceType, name: &str) {
+        if self.names.entry(kind).or_default().remove(name) {
+            self.has.remove(&(kind, name.to_owned()));
+            self.request(kind, |request| request.resource_names_unsubscribe.push(name.to_owned()));
+        }
+    }
+
+    pub(super) fn request(&mut self, kind: ResourceType, with: impl FnOnce(&mut DeltaDiscoveryRequest)) {
+        let mut request = DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..Default::default() };
+        with(&mut request);
+        self.session.request(kind, &request, self.now).unwrap();
+        self.notices.extend(self.session.notices());
+    }
+
+    /// Takes the next response into its inbox; none if there is none.
+    pub(super) fn receive(&mut self) -> Option<&DeltaDiscoveryResponse> {
+        let response = self.session.next(self.now);
+        self.notices.extend(self.session.notices());
+        self.inbox.push_back(response?);
+        self.inbox.back()
+    }
+
+    /// Takes the oldest response from its inbox and answers it; false if there is none.
+    pub(super) fn process(&mut self, manner: Manner) -> bool {
+        let Some(response) = self.inbox.pop_front() else { return false };
+        let kind = ResourceType::of_url(&response.type_url).unwrap();
+        let bad = |resource: &&Sent| self.poisoned.contains(&resource.version);
+        let refused: Vec<_> = response.resources.iter().filter(bad).map(|r| r.name.clone()).collect();
+        let answer = match (refused.is_empty(), manner) {
+            (true, Manner::Silent) => None,
+            (true, _) => Some(None),
+            (false, Manner::Nameless | Manner::Silent) => Some(Some("no".to_owned())),
+            (false, Manner::Named) => Some(Some(words(kind, &refused))),
+        };
+        if refused.is_empty() {
+            self.take(kind, &response);
+        } else if self.engine == Engine::Native && manner == Manner::Named {
+            let mut rest = response.clone();
+            rest.resources.retain(|resource| !bad(&resource));
+            self.take(kind, &rest);
+        }
+        if let Some(error) = answer {
+            self.request(kind, |request| {
+                request.response_nonce = response.nonce;
+                request.error_detail = error.map(|message| Status { message, ..Status::default() });
+            });
+        }
+        true
+    }
+
+    fn take(&mut self, kind: ResourceType, response: &DeltaDiscoveryResponse) {
+        for name in &response.removed_resources {
+            self.has.remove(&(kind, name.clone()));
+        }
+        for resource in &response.resources {
+            if is_wildcard(kind) || self.names.get(&kind).is_some_and(|names| names.contains(&resource.name))
+            {
+                self.has.insert((kind, resource.name.clone()), resource.version.clone());
+            }
+        }
+    }
+
+    /// Goes on until nothing happens any more, however long that takes.
+    pub(super) fn finish(&mut self, manner: Manner) {
+        loop {
+            while self.receive().is_some() || self.process(manner) {}
+            match self.session.wake() {
+                Some(at) => self.now = at.max(self.now) + Duration::from_millis(1),
+                None => return,
+            }
+        }
+    }
+
+    /// The version that it has.
+    pub(super) fn version(&self, kind: ResourceType, name: &str) -> Option<&str> {
+        self.has.get(&(kind, name.to_owned())).map(String::as_str)
+    }
+}
+
+/// The types of an engine.
+pub(super) fn kinds(engine: Engine) -> Vec<ResourceType> {
+    match engine {
+        Engine::Envoy => ResourceType::ENVOY.to_vec(),
+        Engine::Native => ResourceType::NATIVE.to_vec(),
+    }
+}
+
+/// Whether it takes every resource of a type.
+pub(super) fn is_wildcard(kind: ResourceType) -> bool {
+    kind.engine() == Engine::Native || matches!(kind, ResourceType::Cluster | ResourceType::Listener)
+}
+
+fn words(kind: ResourceType, names: &[String]) -> String {
+    let said: Vec<_> = names.iter().map(|name| format!("{name}: it is bad")).collect();
+    match kind {
+        ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", said.join(", ")),
+        ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", said.join("\n")),
+        native if native.engine() == Engine::Native => {
+            let refused =
+                |name: &String| received::Refused { name: name.clone(), why: "it is bad".to_owned() };
+            received::refusal(&names.iter().map(refused).collect::<Vec<_>>())
+        }
+        _ => "it is bad".to_owned(),
+    }
+}

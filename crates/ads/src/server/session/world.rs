@@ -1,0 +1,76 @@
+//! Snapshots of small resources for tests, and what refers to what in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::cluster::v3::Cluster;
+use envoy_types::pb::envoy::config::cluster::v3::cluster::EdsClusterConfig;
+use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
+use envoy_types::pb::envoy::config::listener::v3::Listener;
+use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
+use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::Secret;
+
+use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
+
+/// The flavour of a resource that every client refuses.
+pub(super) const POISON: u8 = 9;
+
+/// Which flavour of which resource there is.
+pub(super) type World = BTreeMap<(ResourceType, &'static str), u8>;
+
+/// A resource whose version follows from its flavour.
+pub(super) fn resource(kind: ResourceType, name: &str, flavour: u8) -> Arc<Resource> {
+    let key: Arc<str> = name.into();
+    let (name, mark) = (name.to_owned(), flavour.to_string());
+    let made = match kind {
+        ResourceType::Secret => Resource::new(key, &Secret { name: name + &mark, r#type: None }, Vec::new()),
+        ResourceType::Cluster => {
+            let eds = EdsClusterConfig { service_name: name.clone(), eds_config: None };
+            let cluster =
+                Cluster { name, alt_stat_name: mark, eds_cluster_config: Some(eds), ..Cluster::default() };
+            Resource::new(key, &cluster, Vec::new())
+        }
+        ResourceType::Endpoints => {
+            let cluster_name = name + &mark;
+            Resource::new(
+                key,
+                &ClusterLoadAssignment { cluster_name, ..ClusterLoadAssignment::default() },
+                Vec::new(),
+            )
+        }
+        ResourceType::Listener => {
+            Resource::new(key, &Listener { name, stat_prefix: mark, ..Listener::default() }, Vec::new())
+        }
+        ResourceType::Routes => {
+            let routes = RouteConfiguration { name: name + &mark, ..RouteConfiguration::default() };
+            Resource::new(key, &routes, Vec::new())
+        }
+        native => Resource::encoded(native, key, (name + &mark).into_bytes(), Vec::new()),
+    };
+    Arc::new(made)
+}
+
+/// The version of that resource.
+pub(super) fn version(kind: ResourceType, name: &str, flavour: u8) -> String {
+    resource(kind, name, flavour).version.to_string()
+}
+
+/// The snapshot of a world.
+pub(super) fn snapshot(world: &World) -> Arc<Snapshot> {
+    let mut maps: BTreeMap<ResourceType, ResourceMap> = BTreeMap::new();
+    for ((kind, name), flavour) in world {
+        maps.entry(*kind).or_default().insert((*name).into(), resource(*kind, name, *flavour));
+    }
+    let mut snapshot = Snapshot::default();
+    for (kind, map) in maps {
+        snapshot.put(kind, Arc::new(map));
+    }
+    Arc::new(snapshot)
+}
+
+/// Every version that is refused.
+pub(super) fn poisoned(names: &[&str]) -> BTreeSet<String> {
+    let kinds = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
+    let every = kinds.flat_map(|kind| names.iter().map(move |name| (kind, name)));
+    every.map(|(kind, name)| version(kind, name, POISON)).collect()
+}

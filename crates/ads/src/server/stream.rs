@@ -1,0 +1,182 @@
+//! One proxy's stream: requests in, responses out, as its [`Session`] says.
+
+use std::future;
+use std::sync::Arc;
+use std::time::Instant;
+
+use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
+use tokio::sync::mpsc;
+use tokio::sync::watch;
+use tokio::time::sleep_until;
+use tonic::{Status, Streaming};
+
+use super::Shared;
+use super::event::{Event, Node};
+use super::peer::{Authoriser, Peer};
+use super::published::Published;
+use super::session::{Notice, Session, sent};
+use crate::recovery::misdirected_table;
+use crate::resource::{Resource, ResourceType};
+
+/// What a stream is answered with.
+pub(crate) type Responses = mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>;
+
+/// A stream that has been opened.
+pub(crate) struct Stream {
+    pub(crate) requests: Streaming<DeltaDiscoveryRequest>,
+    pub(crate) responses: Responses,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) peer: Peer,
+    pub(crate) authoriser: Authoriser,
+}
+
+impl Stream {
+    /// Serves until the proxy goes, breaks the protocol, or the server closes.
+    pub(crate) async fn run(mut self) {
+        let ended = match self.first().await {
+            Ok(Some((node, kind, first))) => {
+                self.tell(Event::Connected { node: Arc::clone(&node) });
+                let mut session = Session::new(kind.engine(), self.shared.memory.recall(&node));
+                let ended = self.serve(&mut session, &node, &first).await;
+                self.shared.memory.keep(&node, session.refused());
+                self.tell(Event::Disconnected { node });
+                ended
+            }
+            Ok(None) => return,
+            Err(status) => Err(status),
+        };
+        if let Err(status) = ended {
+            tracing::debug!(%status, "the stream of a proxy ends");
+            let _ = self.responses.send(Err(status)).await;
+        }
+    }
+
+    /// The first request, what it is about, and who sends it.
+    async fn first(&mut self) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
+        let Some(first) = self.requests.message().await? else { return Ok(None) };
+        let node = first.node.as_ref().filter(|node| !node.id.is_empty());
+        let node = node.ok_or_else(|| Status::invalid_argument("the first request names no node"))?;
+        let (node, kind) = (Node::of(node), kind(&first)?);
+        if !(self.authoriser)(&self.peer, &node) {
+            tracing::warn!(%node, "a proxy's certificate does not speak for its node");
+            return Err(Status::permission_denied(format!(
+                "this certificate does not speak for node {node}"
+            )));
+        }
+        Ok(Some((Arc::new(node), kind, first)))
+    }
+
+    async fn serve(
+        &mut self,
+        session: &mut Session,
+        node: &Arc<Node>,
+        first: &DeltaDiscoveryRequest,
+    ) -> Result<(), Status> {
+        let mut published = self.shared.published.subscribe();
+        publish(&mut published, node, session)?;
+        request(session, first)?;
+        let mut idle = false;
+        loop {
+            for notice in session.notices() {
+                if let Notice::Dropped(table, dropped) = &notice {
+                    self.shared.memory.share(node, table, dropped);
+                }
+                self.tell(event(node, notice));
+            }
+            let wake = session.wake();
+            tokio::select! {
+                message = self.requests.message() => match message? {
+                    Some(message) => request(session, &message)?,
+                    None => return Ok(()),
+                },
+                changed = published.changed() => match changed {
+                    Ok(()) => publish(&mut published, node, session)?,
+                    Err(_) => return Err(closing()),
+                },
+                permit = self.responses.reserve(), if !idle => {
+                    let Ok(permit) = permit else { return Ok(()) };
+                    match session.next(Instant::now()) {
+                        Some(response) => permit.send(Ok(retiring_tables(response))),
+                        None => idle = true,
+                    }
+                    continue;
+                }
+                () = self.responses.closed() => return Ok(()),
+                () = sleep(wake) => {}
+            }
+            idle = false;
+        }
+    }
+
+    fn tell(&self, event: Event) {
+        let _ = self.shared.events.send(event); // whoever has dropped the receiver does not want to know
+    }
+}
+
+/// Envoy serves on by a route table that is removed, for as long as connections of its listener drain: they would reach what
+/// has been guarded or taken away since. So such a table is replaced, by one that sends clients to a new connection.
+fn retiring_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
+    if response.type_url == ResourceType::Routes.url() {
+        let retired =
+            |name: String| sent(&Resource::new((*name).into(), &misdirected_table(&name), Vec::new()));
+        response.resources.extend(response.removed_resources.drain(..).map(retired));
+    }
+    response
+}
+
+fn publish(
+    published: &mut watch::Receiver<Published>,
+    node: &Node,
+    session: &mut Session,
+) -> Result<(), Status> {
+    let published = published.borrow_and_update();
+    if published.closed {
+        return Err(closing());
+    }
+    if let Some(edition) = published.of(node) {
+        session.publish(edition.clone());
+    }
+    Ok(())
+}
+
+fn request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
+    let kind = kind(request)?;
+    if !session.serves(kind) {
+        return Err(Status::invalid_argument("a stream is of one engine: it asks for types of one kind"));
+    }
+    session
+        .request(kind, request, Instant::now())
+        .map_err(|error| Status::resource_exhausted(error.to_string()))
+}
+
+fn kind(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Status> {
+    ResourceType::of_url(&request.type_url)
+        .ok_or_else(|| Status::unimplemented(format!("there are no resources of type {}", request.type_url)))
+}
+
+fn event(node: &Arc<Node>, notice: Notice) -> Event {
+    let node = Arc::clone(node);
+    match notice {
+        Notice::Applied(kind, resources) => Event::Applied { node, kind, resources },
+        Notice::Refused(kind, refusal) => Event::Refused {
+            node,
+            kind,
+            resource: refusal.resource,
+            reason: refusal.reason,
+            message: refusal.message,
+        },
+        Notice::Dropped(table, dropped) => Event::Dropped { node, table, rules: dropped.rules },
+        Notice::Settled(generation) => Event::Settled { node, generation },
+    }
+}
+
+async fn sleep(until: Option<Instant>) {
+    match until {
+        Some(until) => sleep_until(until.into()).await,
+        None => future::pending().await,
+    }
+}
+
+fn closing() -> Status {
+    Status::unavailable("the server is closing")
+}

@@ -1,0 +1,85 @@
+//! What an Envoy wants.
+
+use std::mem;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+
+use super::{Subscription, Told, TooManyNames};
+use crate::limits;
+use crate::resource::{Engine, ResourceMap, ResourceType};
+
+/// The name that stands for every resource of a type.
+const WILDCARD: &str = "*";
+
+impl Subscription {
+    /// Takes a request's changes of interest. `all` is what a wildcard stands for.
+    pub(crate) fn subscribe(
+        &mut self,
+        kind: ResourceType,
+        request: &DeltaDiscoveryRequest,
+        all: &ResourceMap,
+    ) -> Result<(), TooManyNames> {
+        let first = !mem::replace(&mut self.started, true);
+        if first {
+            for (name, version) in &request.initial_resource_versions {
+                let told = Told { has: Some(version.as_str().into()), ..Told::default() };
+                self.told.insert(name.as_str().into(), told);
+                self.pending.insert(name.as_str().into());
+            }
+            for (name, rules) in &mut self.tables {
+                rules.resume(request.initial_resource_versions.get(&**name).map(String::as_str));
+            }
+        }
+        for name in &request.resource_names_unsubscribe {
+            self.unsubscribe(name);
+        }
+        // xDS transport protocol, "How the client specifies what resources to return": the first request without names
+        // is a wildcard, for listeners and clusters. Our own proxies want everything of every type.
+        let takes_all = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
+        let legacy = first && (takes_all || kind.engine() == Engine::Native);
+        if legacy && request.resource_names_subscribe.is_empty() {
+            self.subscribe_to_all(all);
+        }
+        for name in &request.resource_names_subscribe {
+            match name.as_str() {
+                WILDCARD => self.subscribe_to_all(all),
+                name => self.subscribe_to(name.into(), first),
+            }
+        }
+        if self.names.len() > limits::NAMES { Err(TooManyNames) } else { Ok(()) }
+    }
+
+    fn subscribe_to_all(&mut self, all: &ResourceMap) {
+        self.wildcard = true;
+        self.owed = self.told.is_empty();
+        self.pending.extend(all.keys().cloned());
+    }
+
+    /// `first`: what the stream's first request says that it has needs no answer.
+    fn subscribe_to(&mut self, name: Arc<str>, first: bool) {
+        self.pending.insert(Arc::clone(&name));
+        if !(first && self.told.contains_key(&name)) {
+            self.asked.insert(Arc::clone(&name));
+        }
+        self.names.insert(name);
+    }
+
+    fn unsubscribe(&mut self, name: &str) {
+        if name == WILDCARD {
+            self.wildcard = false;
+            let names = &self.names;
+            self.told.retain(|name, _| names.contains(name));
+            return;
+        }
+        let Some(name) = self.names.take(name) else { return };
+        if self.wildcard {
+            // It is to hear whether the wildcard still includes the name.
+            self.pending.insert(Arc::clone(&name));
+            self.asked.insert(name);
+        } else {
+            self.told.remove(&name);
+            self.asked.remove(&name);
+        }
+    }
+}

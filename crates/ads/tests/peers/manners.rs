@@ -1,0 +1,110 @@
+//! Peers that break the protocol, or do not care.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
+use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
+use portcullis_ads::{Audience, Event, Server};
+use tempfile::TempDir;
+use tokio::net::UnixListener;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tonic::{Code, Status};
+
+use crate::client::{Client, clusters, first, unix};
+
+/// Larger than what a connection takes that nobody reads.
+const LARGE: usize = 8 << 20;
+
+struct Rig {
+    server: Server,
+    events: UnboundedReceiver<Event>,
+    socket: PathBuf,
+    _folder: TempDir,
+}
+
+fn serve() -> Rig {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("discovery.sock");
+    let (server, events) = Server::new();
+    let listener = UnixListener::bind(&socket).unwrap();
+    let serving = server.clone();
+    tokio::spawn(async move { serving.serve_unix(listener).await });
+    Rig { server, events, socket, _folder: folder }
+}
+
+fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
+    let status = answered.err().expect("it is refused");
+    (status.code(), status.message().to_owned())
+}
+
+/// Who speaks the protocol of whole states is told what to change.
+#[tokio::test]
+async fn state_of_the_world_is_refused() {
+    let rig = serve();
+    let mut service = AggregatedDiscoveryServiceClient::new(unix(&rig.socket).await);
+    let asked = service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
+    let message =
+        "only the incremental protocol is served: set api_type: DELTA_GRPC in ads_config".to_owned();
+    assert_eq!(answer(asked), (Code::Unimplemented, message));
+}
+
+/// Who does not say who it is, or asks for what there is not, is told so.
+#[tokio::test]
+async fn broken_requests_end_a_stream() {
+    let rig = serve();
+    let mut nobody = Client::open(unix(&rig.socket).await, "").await.unwrap();
+    let message = "the first request names no node".to_owned();
+    assert_eq!(answer(nobody.next().await), (Code::InvalidArgument, message));
+
+    let mut strange = Client::open(unix(&rig.socket).await, "strange").await.unwrap();
+    let mut request = first("strange");
+    request.type_url = "type.googleapis.com/strange.Type".to_owned();
+    strange.send(request);
+    let message = "there are no resources of type type.googleapis.com/strange.Type".to_owned();
+    assert_eq!(answer(strange.next().await), (Code::Unimplemented, message));
+}
+
+/// A peer that does not read holds up nobody else. When it reads at last, it gets the response that was under way and then
+/// the newest snapshot, not the hundred between.
+#[tokio::test]
+async fn who_does_not_read_holds_up_nobody() {
+    let rig = serve();
+    rig.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
+    let mut slow = Client::open(unix(&rig.socket).await, "slow").await.unwrap();
+    let mut quick = Client::open(unix(&rig.socket).await, "quick").await.unwrap();
+    let response = quick.next().await.unwrap();
+    quick.acknowledge(&response);
+    for n in 0..100 {
+        rig.server.publish(Audience::Everyone, clusters(&[&format!("name{n}")], 1));
+    }
+    let mut names = Vec::new();
+    while names.last().is_none_or(|name| name != "name99") {
+        let response = quick.next().await.unwrap();
+        quick.acknowledge(&response);
+        names.extend(response.resources.into_iter().map(|resource| resource.name));
+    }
+    let first = slow.next().await.unwrap();
+    assert_eq!(first.resources[0].name, "first");
+    slow.acknowledge(&first);
+    assert_eq!(slow.next().await.unwrap().resources[0].name, "name99");
+}
+
+/// Who opens a stream is told about, and who leaves it; a server that closes says so.
+#[tokio::test]
+async fn streams_are_told_about() {
+    let mut rig = serve();
+    rig.server.publish(Audience::Everyone, Arc::default());
+    for name in ["one", "two"] {
+        let mut client = Client::open(unix(&rig.socket).await, name).await.unwrap();
+        client.next().await.unwrap();
+        let Some(Event::Connected { node }) = rig.events.recv().await else { panic!("it connected") };
+        assert_eq!(&*node.id, name);
+        if name == "two" {
+            rig.server.close();
+            assert_eq!(answer(client.next().await), (Code::Unavailable, "the server is closing".to_owned()));
+        }
+        drop(client);
+        assert_eq!(rig.events.recv().await, Some(Event::Disconnected { node }));
+    }
+}

@@ -1,0 +1,124 @@
+//! Over TCP both ends show certificates, and a certificate speaks for its nodes only.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use hyper_util::rt::TokioIo;
+use portcullis_ads::{Audience, Authoriser, Peer, Server};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio_rustls::TlsConnector;
+use tonic::Code;
+use tonic::transport::Channel;
+
+use crate::client::{Client, endpoint};
+
+type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+
+struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+impl Authority {
+    fn new() -> Authority {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Authority(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+    }
+
+    fn roots(&self) -> Arc<RootCertStore> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.0.der().clone()).unwrap();
+        Arc::new(roots)
+    }
+
+    fn identity(&self, name: &str) -> Identity {
+        let key = KeyPair::generate().unwrap();
+        let params = CertificateParams::new([name.to_owned()]).unwrap();
+        let certificate = params.signed_by(&key, &self.0).unwrap();
+        (vec![certificate.der().clone()], PrivateKeyDer::try_from(key.serialize_der()).unwrap())
+    }
+
+    fn server(&self) -> Arc<ServerConfig> {
+        let verifier = WebPkiClientVerifier::builder(self.roots()).build().unwrap();
+        let (chain, key) = self.identity("controller.test");
+        let config = ServerConfig::builder().with_client_cert_verifier(verifier);
+        Arc::new(config.with_single_cert(chain, key).unwrap())
+    }
+}
+
+/// A connection, if the server takes it.
+async fn connect(
+    address: SocketAddr,
+    roots: Arc<RootCertStore>,
+    identity: Option<Identity>,
+) -> Result<Channel, tonic::transport::Error> {
+    let config = ClientConfig::builder().with_root_certificates(roots);
+    let config = match identity {
+        Some((chain, key)) => config.with_client_auth_cert(chain, key).unwrap(),
+        None => config.with_no_client_auth(),
+    };
+    let connector = TlsConnector::from(Arc::new(config));
+    let connect = move |_| {
+        let connector = connector.clone();
+        async move {
+            let stream = TcpStream::connect(address).await?;
+            let name = ServerName::try_from("controller.test").unwrap();
+            connector.connect(name, stream).await.map(TokioIo::new)
+        }
+    };
+    endpoint().connect_with_connector(tower::service_fn(connect)).await
+}
+
+/// The name in the first certificate is the node's, roughly: this authoriser looks for its bytes.
+fn by_name() -> Authoriser {
+    Arc::new(|peer, node| {
+        let Peer::Certified(certificates) = peer else { return false };
+        let leaf = certificates.first().map(|leaf| leaf.to_vec()).unwrap_or_default();
+        leaf.windows(node.id.len()).any(|part| part == node.id.as_bytes())
+    })
+}
+
+/// A certificate of the right authority speaks for its node and for no other; without one nobody is heard, and after the
+/// authority has changed nobody with the old one.
+#[tokio::test]
+async fn a_certificate_speaks_for_its_node() {
+    let authority = Authority::new();
+    let (server, _events) = Server::new();
+    server.publish(Audience::Everyone, Arc::default());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (change, tls) = watch::channel(authority.server());
+    let serving = server.clone();
+    let served = tokio::spawn(async move { serving.serve_tls(listener, tls, by_name()).await });
+
+    let as_one = || connect(address, authority.roots(), Some(authority.identity("one.test")));
+    let mut one = Client::open(as_one().await.unwrap(), "one.test").await.unwrap();
+    assert!(one.next().await.unwrap().resources.is_empty());
+    let mut two = Client::open(as_one().await.unwrap(), "two.test").await.unwrap();
+    assert_eq!(two.next().await.unwrap_err().code(), Code::PermissionDenied);
+
+    let nobody = async {
+        let channel = connect(address, authority.roots(), None).await.ok()?;
+        Client::open(channel, "one.test").await.ok()?.next().await.ok()
+    };
+    assert_eq!(nobody.await, None);
+
+    let other = Authority::new();
+    change.send_replace(other.server());
+    assert!(as_one().await.is_err());
+    let identity = other.identity("one.test");
+    let mut again = Client::open(connect(address, other.roots(), Some(identity)).await.unwrap(), "one.test")
+        .await
+        .unwrap();
+    again.next().await.unwrap();
+    one.send(Default::default());
+    assert_eq!(one.next().await.unwrap_err().code(), Code::Unimplemented, "the old connection lived on");
+
+    server.close();
+    assert!(again.next().await.is_err());
+    drop(again);
+    served.await.unwrap().unwrap();
+}

@@ -1,0 +1,207 @@
+//! Ports and listeners, and the model that they make.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use portcullis_ads::ResourceType;
+use portcullis_model::{
+    Certificate, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
+};
+
+use super::Complete;
+use super::held::{Held, Lacking};
+use super::routes::{Attached, Routes, of_listeners};
+use super::upstreams::Upstreams;
+use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
+
+/// Makes a model of what has come.
+pub(super) struct Builder<'a> {
+    held: &'a Held,
+    before: Option<&'a Complete>,
+    upstreams: Upstreams<'a>,
+    routes: Routes<'a>,
+    listeners: HashMap<Reference, Arc<Listener>>,
+}
+
+/// What was there before, if it is equal; else the new one.
+pub(super) fn kept<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
+    match before {
+        Some(before) if **before == new => Arc::clone(before),
+        _ => Arc::new(new),
+    }
+}
+
+impl<'a> Builder<'a> {
+    pub(super) fn new(held: &'a Held, before: Option<&'a Complete>) -> Builder<'a> {
+        Builder {
+            held,
+            before,
+            upstreams: Upstreams::new(held, before.map(|complete| &*complete.model)),
+            routes: Routes::new(held, before.map(|complete| &complete.routes)),
+            listeners: HashMap::new(),
+        }
+    }
+
+    /// The model.
+    ///
+    /// # Errors
+    /// With what it lacks.
+    pub(super) fn build(mut self) -> Result<Complete, Lacking> {
+        self.held.came()?;
+        let attached = of_listeners(self.held);
+        let mut ports = Ports::new();
+        let mut alike: HashMap<&[Reference], Arc<Port>> = HashMap::new();
+        for (_, (address, body)) in self.held.ports.iter() {
+            let port = match alike.get(body.listeners.as_slice()) {
+                Some(port) => Arc::clone(port),
+                None => {
+                    let port = self.port(body, &attached)?;
+                    let before = self.before.and_then(|complete| complete.model.ports.get(address));
+                    kept(before, port)
+                }
+            };
+            alike.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
+            ports.insert(*address, port);
+        }
+        let (clusters, endpoints) = self.upstreams.used();
+        let model = self.model(ports, clusters, endpoints);
+        Ok(Complete {
+            model,
+            listeners: self.listeners,
+            routes: self.routes.attached(),
+            asked: self.upstreams.asked,
+        })
+    }
+
+    fn model(
+        &self,
+        ports: Ports,
+        clusters: BTreeMap<portcullis_model::ClusterKey, Arc<portcullis_model::Cluster>>,
+        endpoints: BTreeMap<portcullis_model::EndpointsKey, Arc<portcullis_model::Endpoints>>,
+    ) -> Arc<Model> {
+        let before = self.before.map(|complete| &complete.model);
+        let clusters = kept(before.map(|model| &model.clusters), clusters.into());
+        let endpoints = kept(before.map(|model| &model.endpoints), endpoints.into());
+        match before {
+            Some(model)
+                if model.ports == ports
+                    && Arc::ptr_eq(&model.clusters, &clusters)
+                    && Arc::ptr_eq(&model.endpoints, &endpoints) =>
+            {
+                Arc::clone(model)
+            }
+            _ => Arc::new(Model { ports, fleets: Arc::default(), clusters, endpoints }),
+        }
+    }
+
+    fn port(
+        &mut self,
+        body: &PortBody,
+        attached: &HashMap<&'a str, Vec<&'a Reference>>,
+    ) -> Result<Port, Lacking> {
+        let mut listeners = Vec::with_capacity(body.listeners.len());
+        for name in &body.listeners {
+            if let Some(known) = self.listeners.get(name) {
+                listeners.push(Arc::clone(known));
+                continue;
+            }
+            let Some(body) = self.held.listeners.get(ResourceType::NativeListener, name)? else { continue };
+            let mut routes = Vec::new();
+            for route in attached.get(&**name).into_iter().flatten() {
+                routes.extend(self.routes.get(route, &mut self.upstreams)?);
+            }
+            let before = self.before.and_then(|complete| complete.listeners.get(name));
+            let listener = kept(before, self.listener(body, routes, before)?);
+            self.listeners.insert(Arc::clone(name), Arc::clone(&listener));
+            listeners.push(listener);
+        }
+        Ok(Port { listeners: listeners.into() })
+    }
+
+    fn listener(
+        &mut self,
+        body: &ListenerBody,
+        attached: Vec<Attached>,
+        before: Option<&Arc<Listener>>,
+    ) -> Result<Listener, Lacking> {
+        let (mut routes, mut grpc_routes, mut below) = (Vec::new(), Vec::new(), Vec::new());
+        for attached in attached {
+            match attached {
+                Attached::Requests(route) => routes.push(route),
+                Attached::Calls(route) => grpc_routes.push(route),
+                Attached::Connections(route) => below.push(route),
+            }
+        }
+        routes.sort_by(|one, other| one.origin.cmp(&other.origin));
+        grpc_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
+        below.sort_by(|one, other| one.origin.cmp(&other.origin));
+        let server = before.and_then(|listener| listener.protocol.tls());
+        let server = |body: &Option<ServerBody>| self.server(body.as_ref(), server);
+        let protocol = match &body.protocol {
+            ProtocolBody::Http => ListenerProtocol::Http,
+            ProtocolBody::Https(tls) => ListenerProtocol::Https(server(tls)?),
+            ProtocolBody::Http3(tls) => ListenerProtocol::Http3(server(tls)?),
+            ProtocolBody::TlsTerminate(tls) => ListenerProtocol::TlsTerminate(server(tls)?, below),
+            ProtocolBody::TlsPassthrough => ListenerProtocol::TlsPassthrough(below),
+            ProtocolBody::Tcp => ListenerProtocol::Tcp(below),
+            ProtocolBody::Udp => ListenerProtocol::Udp(below),
+        };
+        for collector in body.tuning.collectors(&body.access_logs) {
+            self.upstreams.cluster(collector)?; // what is for one that cannot be spoken to is lost
+        }
+        let access_logs = before.map(|listener| &listener.access_logs);
+        let access_logs = access_logs.filter(|before| **before == body.access_logs);
+        Ok(Listener {
+            id: body.id(),
+            port: body.port,
+            hostname: body.hostname.clone(),
+            protocol,
+            filters: self.filters(&body.filters)?,
+            client_certificate: self.certificate(body.client_certificate.as_ref())?,
+            backend_tls: body.backend_tls.clone(),
+            route_order: body.route_order,
+            access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
+            tuning: Arc::clone(&body.tuning),
+            routes: routes.into(),
+            grpc_routes: grpc_routes.into(),
+        })
+    }
+
+    /// How TLS is ended: not at all without a certificate, nor where nobody could be admitted.
+    fn server(
+        &self,
+        body: Option<&ServerBody>,
+        before: Option<&Arc<TlsServer>>,
+    ) -> Result<Option<Arc<TlsServer>>, Lacking> {
+        let Some(body) = body else { return Ok(None) };
+        let mut certificates = Vec::with_capacity(body.certificates.len());
+        for name in &body.certificates {
+            certificates.extend(self.upstreams.certificate(name)?);
+        }
+        let known = before.and_then(|server| server.clients.as_ref());
+        let clients = match &body.clients {
+            None => None,
+            Some(clients) => match self.upstreams.clients(clients, known)? {
+                None => return Ok(None),
+                clients => clients,
+            },
+        };
+        if certificates.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(kept(before, TlsServer { certificates, options: body.options.clone(), clients })))
+    }
+
+    fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Lacking> {
+        for cluster in filters.clusters() {
+            if self.upstreams.cluster(cluster)?.is_none() {
+                return Ok(ListenerFilters::Fail(super::routes::failure()));
+            }
+        }
+        Ok(filters.clone())
+    }
+
+    fn certificate(&self, name: Option<&Reference>) -> Result<Option<Arc<Certificate>>, Lacking> {
+        name.map_or(Ok(None), |name| self.upstreams.certificate(name))
+    }
+}

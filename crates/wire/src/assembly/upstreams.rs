@@ -1,0 +1,181 @@
+//! Clusters, their endpoints, and what proves who somebody is.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+
+use portcullis_ads::ResourceType;
+use portcullis_model::{
+    CaBundle, CaSet, Certificate, ClientValidation, Cluster, ClusterKey, Endpoints, EndpointsKey, Model,
+    Trust, UpstreamTls,
+};
+
+use super::build::kept;
+use super::held::{Held, Lacking};
+use crate::body::{ClientsBody, Reference, Secret, TrustBody, UpstreamTlsBody};
+use crate::names;
+
+/// The clusters that are led to.
+pub(super) struct Upstreams<'a> {
+    held: &'a Held,
+    before: Option<&'a Model>,
+    /// None where it cannot be spoken to.
+    clusters: HashMap<ClusterKey, Option<Arc<Cluster>>>,
+    endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
+    pub(super) asked: Asked,
+}
+
+/// The names that were looked up for a model, be it in vain: what has another name is nothing to it.
+#[derive(Default)]
+pub(super) struct Asked {
+    pub(super) clusters: HashSet<String>,
+    pub(super) endpoints: HashSet<Reference>,
+}
+
+/// All clusters, and where they are.
+type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endpoints>>);
+
+impl<'a> Upstreams<'a> {
+    pub(super) fn new(held: &'a Held, before: Option<&'a Model>) -> Upstreams<'a> {
+        Upstreams {
+            held,
+            before,
+            clusters: HashMap::new(),
+            endpoints: BTreeMap::new(),
+            asked: Asked::default(),
+        }
+    }
+
+    /// Those that something led to.
+    pub(super) fn used(&mut self) -> Used {
+        let clusters = self.clusters.drain().filter_map(|(key, cluster)| Some((key, cluster?)));
+        (clusters.collect(), std::mem::take(&mut self.endpoints))
+    }
+
+    /// A cluster; nothing if it cannot be spoken to.
+    pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Lacking> {
+        if !self.clusters.contains_key(key) {
+            let name = key.to_string();
+            let cluster = self.made(key, &name)?;
+            self.asked.clusters.insert(name);
+            if cluster.is_some() {
+                self.lead_to(&key.endpoints)?;
+            }
+            self.clusters.insert(key.clone(), cluster);
+        }
+        Ok(self.clusters.get(key).and_then(Option::as_ref))
+    }
+
+    fn made(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, Lacking> {
+        let Some(body) = self.held.clusters.get(ResourceType::NativeCluster, name)? else {
+            return Ok(None);
+        };
+        let before = self.before.and_then(|model| model.clusters.get(key));
+        let tls = match &body.tls {
+            None => None,
+            Some(body) => match self.tls(body, before.and_then(|cluster| cluster.tls.as_ref()))? {
+                None => return Ok(None),
+                tls => tls,
+            },
+        };
+        Ok(Some(kept(before, Cluster::new(key.clone(), tls))))
+    }
+
+    /// Takes down where a cluster is. What was refused is nowhere.
+    fn lead_to(&mut self, key: &EndpointsKey) -> Result<(), Lacking> {
+        if !self.endpoints.contains_key(key) {
+            let name = names::endpoints(key);
+            let held = self.held.endpoints.get(ResourceType::NativeEndpoints, &name)?;
+            self.asked.endpoints.insert(name);
+            let before = self.before.and_then(|model| model.endpoints.get(key));
+            let nowhere = || kept(before, Endpoints { key: key.clone(), endpoints: Vec::new() });
+            self.endpoints.insert(key.clone(), held.map_or_else(nowhere, Arc::clone));
+        }
+        Ok(())
+    }
+
+    /// How TLS is spoken; nothing if it cannot be as it should.
+    fn tls(
+        &self,
+        body: &UpstreamTlsBody,
+        before: Option<&Arc<UpstreamTls>>,
+    ) -> Result<Option<Arc<UpstreamTls>>, Lacking> {
+        let known = before.and_then(|tls| match &tls.trust {
+            Trust::Given(set) => Some(set),
+            Trust::System | Trust::Unchecked => None,
+        });
+        let trust = match &body.trust {
+            TrustBody::System => Some(Trust::System),
+            TrustBody::Unchecked => Some(Trust::Unchecked),
+            TrustBody::Given(names) => self.authorities(names, known)?.map(Trust::Given),
+        };
+        let identity = match &body.identity {
+            None => Some(None),
+            Some(name) => self.certificate(name)?.map(Some),
+        };
+        let (Some(trust), Some(identity)) = (trust, identity) else { return Ok(None) };
+        let (options, alpn) = body.own();
+        let tls = UpstreamTls {
+            origin: body.origin.clone(),
+            server_name: body.server_name.clone(),
+            names: body.names.clone(),
+            trust,
+            options,
+            inherits: body.inherits,
+            alpn,
+            identity,
+        };
+        Ok(Some(kept(before, tls)))
+    }
+
+    /// Whom a listener lets in; nothing if nobody can be.
+    pub(super) fn clients(
+        &self,
+        body: &ClientsBody,
+        before: Option<&Arc<ClientValidation>>,
+    ) -> Result<Option<Arc<ClientValidation>>, Lacking> {
+        let known = before.map(|clients| &clients.authorities);
+        let authorities = self.authorities(&body.authorities, known)?;
+        let clients = authorities.map(|authorities| ClientValidation { mode: body.mode, authorities });
+        Ok(clients.map(|clients| kept(before, clients)))
+    }
+
+    pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, Lacking> {
+        Ok(match self.held.secrets.get(ResourceType::NativeSecret, name)? {
+            Some(Secret::Certificate(certificate)) => Some(Arc::clone(certificate)),
+            _ => None,
+        })
+    }
+
+    /// The authorities of these names; nothing if none of them is understood.
+    fn authorities(
+        &self,
+        names: &[Reference],
+        before: Option<&Arc<CaSet>>,
+    ) -> Result<Option<Arc<CaSet>>, Lacking> {
+        let mut bundles: Vec<Arc<CaBundle>> = Vec::with_capacity(names.len());
+        for name in names {
+            if let Some(Secret::Authorities(bundle)) =
+                self.held.secrets.get(ResourceType::NativeSecret, name)?
+            {
+                bundles.push(Arc::clone(bundle));
+            }
+        }
+        Ok(match before {
+            Some(before) if before.bundles() == bundles => Some(Arc::clone(before)),
+            _ => CaSet::new(bundles).map(Arc::new),
+        })
+    }
+}
+
+/// Moves a model's endpoints to where they have come to be.
+pub(super) fn move_endpoints(model: &mut Arc<Model>, held: &Held) {
+    let moved = |(key, before): (&EndpointsKey, &Arc<Endpoints>)| {
+        let now = held.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
+        (!Arc::ptr_eq(before, now)).then(|| (key.clone(), Arc::clone(now)))
+    };
+    let moved: Vec<_> = model.endpoints.iter().filter_map(moved).collect();
+    if !moved.is_empty() {
+        let model = Arc::make_mut(model);
+        Arc::make_mut(&mut model.endpoints).extend(moved);
+    }
+}

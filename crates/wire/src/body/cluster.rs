@@ -1,0 +1,103 @@
+//! How a backend is spoken to.
+
+use std::sync::Arc;
+
+use portcullis_model::{
+    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Origin, SubjectName, TlsOptions, Trust,
+    UpstreamName, UpstreamTls,
+};
+use serde::{Deserialize, Serialize};
+
+use super::Reference;
+use crate::names;
+
+/// A backend as it is spoken to. Its endpoints are what its key names.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ClusterBody {
+    pub(crate) key: ClusterKey,
+    pub(crate) tls: Option<UpstreamTlsBody>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct UpstreamTlsBody {
+    pub(crate) origin: Origin,
+    pub(crate) server_name: UpstreamName,
+    pub(crate) names: Vec<SubjectName>,
+    pub(crate) trust: TrustBody,
+    /// With the listeners' defaults applied, like `alpn`: proxies of the first release know no such defaults.
+    options: TlsOptions,
+    alpn: Option<Vec<Alpn>>,
+    /// The same two without the defaults, if that is a difference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    own: Option<(TlsOptions, Option<Vec<Alpn>>)>,
+    #[serde(default)]
+    pub(crate) inherits: InheritedTls,
+    pub(crate) identity: Option<Reference>,
+}
+
+/// The distinct TLS defaults of a model's listeners. The listeners of a fleet normally all have the same.
+pub(crate) type ListenerDefaults = Vec<Option<Arc<BackendTlsDefaults>>>;
+
+/// Whom its certificate must come from.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TrustBody {
+    System,
+    Given(Vec<Reference>),
+    Unchecked,
+}
+
+impl ClusterBody {
+    pub(crate) fn of(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
+        ClusterBody {
+            key: cluster.key.clone(),
+            tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::of(tls, defaults)),
+        }
+    }
+}
+
+impl UpstreamTlsBody {
+    /// The options and ALPN protocols before a listener's defaults are applied.
+    pub(crate) fn own(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
+        self.own.clone().unwrap_or_else(|| (self.options.clone(), self.alpn.clone()))
+    }
+
+    fn of(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
+        let own = (tls.options.clone(), tls.alpn.clone());
+        let each = defaults.iter().map(|defaults| tls.with_defaults(defaults.as_deref()));
+        let applied = each
+            .map(|tls| (tls.options, tls.alpn))
+            .reduce(|(one, alpn), (other, other_alpn)| (strictest(one, &other), alpn.or(other_alpn)));
+        let applied = applied.unwrap_or_else(|| own.clone());
+        let own = (own != applied).then_some(own);
+        let (options, alpn) = applied;
+        let trust = match &tls.trust {
+            Trust::System => TrustBody::System,
+            Trust::Given(set) => TrustBody::Given(set.origins().map(names::authorities).collect()),
+            Trust::Unchecked => TrustBody::Unchecked,
+        };
+        UpstreamTlsBody {
+            origin: tls.origin.clone(),
+            server_name: tls.server_name.clone(),
+            names: tls.names.clone(),
+            trust,
+            options,
+            alpn,
+            own,
+            inherits: tls.inherits,
+            identity: tls.identity.as_ref().map(|identity| names::certificate(identity.origin())),
+        }
+    }
+}
+
+/// What both allow. If a list ends up empty the handshake fails; of versions that exclude each other the higher is used.
+fn strictest(mut one: TlsOptions, other: &TlsOptions) -> TlsOptions {
+    one.min_version = one.min_version.max(other.min_version);
+    one.max_version = one.max_version.min(other.max_version).max(one.min_version);
+    one.cipher_suites.retain(|suite| other.cipher_suites.contains(suite));
+    one.curves.retain(|curve| other.curves.contains(curve));
+    one.signature_schemes.retain(|scheme| other.signature_schemes.contains(scheme));
+    one
+}

@@ -1,0 +1,116 @@
+//! A listener without its routes.
+
+use std::sync::Arc;
+
+use portcullis_model::{
+    AccessLog, BackendTlsDefaults, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId,
+    ListenerProtocol, Origin, RouteOrder, TlsOptions, TlsServer, Tuning,
+};
+use serde::{Deserialize, Serialize};
+
+use super::Reference;
+use crate::names;
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ListenerBody {
+    gateway: Origin,
+    owner: Origin,
+    name: Arc<str>,
+    pub(crate) port: u16,
+    pub(crate) hostname: HostPattern,
+    pub(crate) protocol: ProtocolBody,
+    pub(crate) filters: ListenerFilters,
+    pub(crate) client_certificate: Option<Reference>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) backend_tls: Option<Arc<BackendTlsDefaults>>,
+    pub(crate) route_order: RouteOrder,
+    pub(crate) access_logs: Arc<[AccessLog]>,
+    #[serde(default, skip_serializing_if = "Tuning::is_usual")]
+    pub(crate) tuning: Arc<Tuning>,
+}
+
+/// What it speaks. Without a way to end TLS its handshakes fail.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ProtocolBody {
+    Http,
+    Https(Option<ServerBody>),
+    Http3(Option<ServerBody>),
+    TlsTerminate(Option<ServerBody>),
+    TlsPassthrough,
+    Tcp,
+    Udp,
+}
+
+/// How it ends TLS.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ServerBody {
+    pub(crate) certificates: Vec<Reference>,
+    pub(crate) options: TlsOptions,
+    pub(crate) clients: Option<ClientsBody>,
+}
+
+/// Whom it lets in.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ClientsBody {
+    pub(crate) mode: ClientMode,
+    pub(crate) authorities: Vec<Reference>,
+}
+
+impl ListenerBody {
+    pub(crate) fn of(listener: &Listener) -> ListenerBody {
+        let ListenerId { gateway, owner, name } = listener.id.clone();
+        let shown = listener.client_certificate.as_ref();
+        ListenerBody {
+            gateway,
+            owner,
+            name,
+            port: listener.port,
+            hostname: listener.hostname.clone(),
+            protocol: ProtocolBody::of(&listener.protocol),
+            filters: listener.filters.clone(),
+            client_certificate: shown.map(|certificate| names::certificate(certificate.origin())),
+            backend_tls: listener.backend_tls.clone(),
+            route_order: listener.route_order,
+            access_logs: Arc::clone(&listener.access_logs),
+            tuning: Arc::clone(&listener.tuning),
+        }
+    }
+
+    pub(crate) fn id(&self) -> ListenerId {
+        ListenerId { gateway: self.gateway.clone(), owner: self.owner.clone(), name: Arc::clone(&self.name) }
+    }
+}
+
+impl ProtocolBody {
+    fn of(protocol: &ListenerProtocol) -> ProtocolBody {
+        let body = |server: &Option<Arc<TlsServer>>| server.as_deref().map(ServerBody::of);
+        match protocol {
+            ListenerProtocol::Http => ProtocolBody::Http,
+            ListenerProtocol::Https(server) => ProtocolBody::Https(body(server)),
+            ListenerProtocol::Http3(server) => ProtocolBody::Http3(body(server)),
+            ListenerProtocol::TlsTerminate(server, _) => ProtocolBody::TlsTerminate(body(server)),
+            ListenerProtocol::TlsPassthrough(_) => ProtocolBody::TlsPassthrough,
+            ListenerProtocol::Tcp(_) => ProtocolBody::Tcp,
+            ListenerProtocol::Udp(_) => ProtocolBody::Udp,
+        }
+    }
+}
+
+impl ServerBody {
+    fn of(server: &TlsServer) -> ServerBody {
+        let certificates = server.certificates.iter();
+        let clients = server.clients.as_ref().map(|clients| ClientsBody {
+            mode: clients.mode,
+            authorities: clients.authorities.origins().map(names::authorities).collect(),
+        });
+        ServerBody {
+            certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
+            options: server.options.clone(),
+            clients,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Certificates with their keys, and authorities.
+
+use std::sync::Arc;
+
+use portcullis_model::{CaBundle, Certificate, Origin};
+use rustls::pki_types::{
+    CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::cbor::Bytes;
+
+/// What others are told in confidence.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum SecretBody {
+    Certificate(CertificateBody),
+    Authorities(AuthoritiesBody),
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CertificateBody {
+    origin: Origin,
+    /// The leaf first.
+    chain: Vec<Bytes>,
+    key: KeyBody,
+    /// The OCSP response.
+    staple: Option<Bytes>,
+}
+
+/// A key by its form.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum KeyBody {
+    Pkcs1(Bytes),
+    Pkcs8(Bytes),
+    Sec1(Bytes),
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct AuthoritiesBody {
+    origin: Origin,
+    certificates: Vec<Bytes>,
+}
+
+/// What a body comes to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Secret {
+    Certificate(Arc<Certificate>),
+    Authorities(Arc<CaBundle>),
+}
+
+impl SecretBody {
+    /// Nothing of a key of a form that has no name here.
+    pub(crate) fn certificate(certificate: &Certificate) -> Option<SecretBody> {
+        let private = certificate.private_key();
+        let bytes = Bytes(private.secret_der().to_vec());
+        let key = match private {
+            PrivateKeyDer::Pkcs1(_) => KeyBody::Pkcs1(bytes),
+            PrivateKeyDer::Pkcs8(_) => KeyBody::Pkcs8(bytes),
+            PrivateKeyDer::Sec1(_) => KeyBody::Sec1(bytes),
+            _ => return None,
+        };
+        let signed = certificate.certified_key();
+        Some(SecretBody::Certificate(CertificateBody {
+            origin: certificate.origin().clone(),
+            chain: signed.cert.iter().map(|der| Bytes(der.to_vec())).collect(),
+            key,
+            staple: signed.ocsp.clone().map(Bytes),
+        }))
+    }
+
+    pub(crate) fn authorities(bundle: &CaBundle) -> SecretBody {
+        SecretBody::Authorities(AuthoritiesBody {
+            origin: bundle.origin().clone(),
+            certificates: bundle.certificates().map(|der| Bytes(der.to_vec())).collect(),
+        })
+    }
+
+    /// What it comes to, checked as if it were new.
+    pub(crate) fn read(self) -> Result<Secret, String> {
+        match self {
+            SecretBody::Certificate(body) => body.read().map(Arc::new).map(Secret::Certificate),
+            SecretBody::Authorities(body) => CaBundle::from_der(body.origin, ders(body.certificates))
+                .map(|bundle| Secret::Authorities(Arc::new(bundle)))
+                .map_err(|error| error.to_string()),
+        }
+    }
+}
+
+impl CertificateBody {
+    fn read(self) -> Result<Certificate, String> {
+        let key = match self.key {
+            KeyBody::Pkcs1(Bytes(der)) => PrivateKeyDer::Pkcs1(PrivatePkcs1KeyDer::from(der)),
+            KeyBody::Pkcs8(Bytes(der)) => PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(der)),
+            KeyBody::Sec1(Bytes(der)) => PrivateKeyDer::Sec1(PrivateSec1KeyDer::from(der)),
+        };
+        let certificate = Certificate::from_der(self.origin, ders(self.chain), key);
+        let certificate = certificate.map_err(|error| error.to_string())?;
+        Ok(match self.staple {
+            Some(Bytes(response)) => certificate.with_staple(&response),
+            None => certificate,
+        })
+    }
+}
+
+fn ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
+    bytes.into_iter().map(|Bytes(der)| CertificateDer::from(der)).collect()
+}
+
+impl Secret {
+    /// The object that it is of.
+    pub(crate) fn origin(&self) -> &Origin {
+        match self {
+            Secret::Certificate(certificate) => certificate.origin(),
+            Secret::Authorities(bundle) => bundle.origin(),
+        }
+    }
+}

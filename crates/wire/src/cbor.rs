@@ -1,0 +1,77 @@
+//! Bodies as bytes.
+
+use std::fmt;
+use std::sync::Arc;
+
+use portcullis_ads::{Resource, ResourceType};
+use portcullis_model::Origin;
+use serde::de::{DeserializeOwned, Error, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+#[cfg(test)]
+thread_local! {
+    /// How many resources this thread has encoded.
+    pub(crate) static ENCODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+/// A resource with this body. Equal bodies are equal bytes: nothing that is written here is without an order.
+pub(crate) fn resource<B: Serialize>(
+    kind: ResourceType,
+    name: Arc<str>,
+    body: &B,
+    origins: Vec<Origin>,
+) -> Arc<Resource> {
+    let mut value = Vec::new();
+    if let Err(error) = ciborium::into_writer(body, &mut value) {
+        // No body is of this kind. Every proxy refuses one without content, which tells the object that it came from.
+        tracing::error!(%name, %error, "a resource cannot be encoded");
+        value.clear();
+    }
+    #[cfg(test)]
+    ENCODED.with(|count| count.set(count.get() + 1));
+    Arc::new(Resource::encoded(kind, name, value, origins))
+}
+
+/// What a body holds, or why it is none of this kind. No text here holds a part of the body.
+pub(crate) fn read<B: DeserializeOwned>(body: &[u8]) -> Result<B, String> {
+    let mut rest = body;
+    let read = ciborium::from_reader(&mut rest).map_err(|error| match error {
+        ciborium::de::Error::Io(_) => "the content ends too early".to_owned(),
+        ciborium::de::Error::Syntax(at) => format!("the content is no CBOR at byte {at}"),
+        ciborium::de::Error::Semantic(_, why) => why,
+        ciborium::de::Error::RecursionLimitExceeded => "the content is nested too deeply".to_owned(),
+    })?;
+    if rest.is_empty() { Ok(read) } else { Err("something follows the content".to_owned()) }
+}
+
+/// A string of bytes, which is shorter than a list of numbers. It may be a key and is not shown.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Bytes(pub(crate) Vec<u8>);
+
+impl Serialize for Bytes {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for Bytes {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+        struct Read;
+        impl Visitor<'_> for Read {
+            type Value = Bytes;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("bytes")
+            }
+
+            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Bytes, E> {
+                Ok(Bytes(bytes.to_vec()))
+            }
+
+            fn visit_byte_buf<E: Error>(self, bytes: Vec<u8>) -> Result<Bytes, E> {
+                Ok(Bytes(bytes))
+            }
+        }
+        from.deserialize_byte_buf(Read)
+    }
+}

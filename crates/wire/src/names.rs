@@ -1,0 +1,27 @@
+//! Resource names. Proxies of other releases rely on them, so they never change.
+
+use std::sync::Arc;
+
+pub(crate) use portcullis_ads::names::{address_of, certificate, endpoints, full, listener};
+use portcullis_model::Origin;
+
+/// The authorities of an object.
+pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
+    format!("authorities:{origin}").into()
+}
+
+/// A route, of whose forms this is one of several, counted from 0.
+pub(crate) fn route(origin: &Origin, form: usize) -> Arc<str> {
+    if form == 0 { origin.to_string().into() } else { format!("{origin}?form={form}").into() }
+}
+
+/// A rule of a route, by its place there.
+pub(crate) fn rule(route: &str, index: usize) -> Arc<str> {
+    format!("{route}#{index}").into()
+}
+
+/// The route that a rule's name is of, and its place there.
+pub(crate) fn route_of(rule: &str) -> Option<(&str, usize)> {
+    let (route, index) = rule.rsplit_once('#')?;
+    Some((route, index.parse().ok()?))
+}

@@ -1,0 +1,169 @@
+//! One change costs what it touches.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use portcullis_ads::{ResourceType, Snapshot};
+use portcullis_model::{
+    Action, Age, BindAddress, Cluster, ClusterKey, Endpoint, EndpointAddress, Endpoints, EndpointsKey,
+    Forward, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Match, Model, Origin,
+    PathMatch, Port, Route, RouteOrder, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol,
+    WeightedBackend,
+};
+
+mod backend_tls;
+
+use super::NativeTranslator;
+use crate::cbor::ENCODED;
+
+/// Routes of ten rules each.
+const ROUTES: usize = 100;
+
+fn origin(kind: &str, number: usize) -> Origin {
+    Origin { kind: kind.into(), namespace: "default".into(), name: format!("{kind}-{number}").into() }
+}
+
+fn cluster(number: usize) -> ClusterKey {
+    let endpoints = EndpointsKey { origin: origin("Service", number), port: 80, transport: Transport::Tcp };
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+}
+
+fn rule(route: usize, index: usize, path: &str) -> Arc<Rule> {
+    let target = WeightedBackend {
+        origin: origin("Service", route),
+        port: Some(80),
+        weight: 1,
+        target: Target::Cluster(cluster(route)),
+        filters: Vec::new(),
+    };
+    let path = PathMatch::Prefix(path.into());
+    Arc::new(Rule {
+        id: RuleId { route: origin("HTTPRoute", route), index, name: None },
+        matches: vec![Match { path, method: None, headers: Vec::new(), query: Vec::new() }],
+        filters: Vec::new(),
+        action: Action::Forward(Forward { backends: vec![target] }),
+        timeouts: Timeouts::default(),
+        retry: None,
+    })
+}
+
+fn route(number: usize) -> Arc<Route> {
+    Arc::new(Route {
+        origin: origin("HTTPRoute", number),
+        age: Age::UNKNOWN,
+        hostnames: vec![HostPattern::Any],
+        rules: (0..10).map(|index| rule(number, index, &format!("/{number}/{index}"))).collect(),
+    })
+}
+
+fn listener(routes: Vec<Arc<Route>>) -> Arc<Listener> {
+    let owner = origin("Gateway", 0);
+    Arc::new(Listener {
+        id: ListenerId { gateway: owner.clone(), owner, name: "http".into() },
+        port: 80,
+        hostname: HostPattern::Any,
+        protocol: ListenerProtocol::Http,
+        filters: ListenerFilters::default(),
+        client_certificate: None,
+        backend_tls: None,
+        route_order: RouteOrder::default(),
+        access_logs: Arc::new([]),
+        tuning: Arc::default(),
+        routes: routes.into(),
+        grpc_routes: Default::default(),
+    })
+}
+
+fn endpoints(number: usize, port: u16) -> Arc<Endpoints> {
+    let address = EndpointAddress::Socket((Ipv4Addr::LOCALHOST, port).into());
+    Arc::new(Endpoints { key: cluster(number).endpoints, endpoints: vec![Endpoint::ready(address)] })
+}
+
+fn model(routes: Vec<Arc<Route>>) -> Model {
+    let address = BindAddress::tcp(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 80);
+    let clusters = (0..=ROUTES).map(|n| (cluster(n), Arc::new(Cluster::new(cluster(n), None))));
+    let there = (0..=ROUTES).map(|n| (cluster(n).endpoints, endpoints(n, 8080)));
+    Model {
+        ports: [(address, Arc::new(Port { listeners: vec![listener(routes)].into() }))].into(),
+        fleets: Arc::default(),
+        clusters: Arc::new(clusters.collect()),
+        endpoints: Arc::new(there.collect()),
+    }
+}
+
+/// What encoding a model cost, and how many resources and bytes of bodies it sends.
+fn cost(translator: &mut NativeTranslator, model: &Model) -> (usize, usize, usize) {
+    let before = translator.snapshot.clone();
+    ENCODED.with(|count| count.set(0));
+    let after = translator.update(&Arc::new(model.clone())).clone();
+    let (resources, bytes) = difference(&before, &after);
+    (ENCODED.with(std::cell::Cell::get), resources, bytes)
+}
+
+fn difference(before: &Snapshot, after: &Snapshot) -> (usize, usize) {
+    let mut sent = (0, 0);
+    for kind in ResourceType::NATIVE {
+        for resource in after.of(kind) {
+            if !before.get(kind, &resource.name).is_some_and(|known| Arc::ptr_eq(known, resource)) {
+                sent = (sent.0 + 1, sent.1 + resource.body.value.len());
+            }
+        }
+    }
+    sent
+}
+
+#[test]
+fn a_rule_among_a_thousand_is_encoded_and_sent_alone() {
+    let mut translator = NativeTranslator::new();
+    let mut routes: Vec<_> = (0..ROUTES).map(route).collect();
+    let (encoded, sent, _) = cost(&mut translator, &model(routes.clone()));
+    // The port, the listener, and of each route itself, ten rules, a cluster and its endpoints.
+    assert_eq!((encoded, sent), (2 + 13 * ROUTES, 2 + 13 * ROUTES));
+    assert_eq!(cost(&mut translator, &model(routes.clone())), (0, 0, 0), "an equal model");
+
+    let changed = Route::clone(&routes[7]);
+    let mut rules = changed.rules.clone();
+    rules[3] = rule(7, 3, "/elsewhere");
+    routes[7] = Arc::new(Route { rules, ..changed });
+    let (encoded, sent, bytes) = cost(&mut translator, &model(routes.clone()));
+    assert_eq!((encoded, sent), (1, 1));
+    assert!(bytes < 400, "{bytes} bytes for a rule");
+}
+
+/// A new route sends itself and what only it leads to, however many its listener has.
+#[test]
+fn a_new_route_sends_itself() {
+    let mut translator = NativeTranslator::new();
+    let mut routes: Vec<_> = (0..ROUTES).map(route).collect();
+    cost(&mut translator, &model(routes.clone()));
+    routes.push(route(ROUTES));
+    let (encoded, sent, bytes) = cost(&mut translator, &model(routes));
+    assert_eq!((encoded, sent), (13, 13), "the route, ten rules, a cluster and its endpoints");
+    assert!(bytes < 4500, "{bytes} bytes for a route of ten rules");
+}
+
+#[test]
+fn an_endpoint_sends_its_backends_endpoints() {
+    let mut translator = NativeTranslator::new();
+    let mut model = model((0..ROUTES).map(route).collect());
+    cost(&mut translator, &model);
+    Arc::make_mut(&mut model.endpoints).insert(cluster(5).endpoints, endpoints(5, 8081));
+    let (encoded, sent, bytes) = cost(&mut translator, &model);
+    assert_eq!((encoded, sent), (1, 1));
+    assert!(bytes < 200, "{bytes} bytes for one endpoint");
+}
+
+/// What no port leads to is nobody's business: another fleet's backends and their secrets are not sent.
+#[test]
+fn what_is_not_led_to_is_not_sent() {
+    let mut translator = NativeTranslator::new();
+    let snapshot = translator.update(&Arc::new(model(vec![route(3)]))).clone();
+    let names: Vec<String> =
+        snapshot.of(ResourceType::NativeCluster).map(|cluster| cluster.name.to_string()).collect();
+    assert_eq!(names, ["http1:Service/default/Service-3:80"]);
+    assert_eq!(snapshot.of(ResourceType::NativeEndpoints).count(), 1);
+    let nothing = translator.update(&Arc::new(Model::default())).clone();
+    for kind in ResourceType::NATIVE {
+        assert!(nothing.all(kind).is_some_and(|all| all.is_empty()), "{kind:?}");
+    }
+}

@@ -1,0 +1,219 @@
+//! What a proxy does not know: of a neighbouring release, or broken.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ciborium::Value;
+use portcullis_ads::{Received, ResourceType, refusal};
+use portcullis_model::{Action, Model, Target};
+use portcullis_wire::Assembly;
+
+use super::models::{Typed, assembly, example, examples, is_whole, written};
+
+fn value(body: &[u8]) -> Value {
+    ciborium::from_reader(body).unwrap()
+}
+
+fn bytes(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    ciborium::into_writer(value, &mut bytes).unwrap();
+    bytes
+}
+
+/// The fields of a body; of a secret, those of what it is.
+fn fields(value: &mut Value, kind: ResourceType) -> &mut Vec<(Value, Value)> {
+    let Value::Map(fields) = value else { panic!("{value:?}") };
+    if kind == ResourceType::NativeSecret { fields[0].1.as_map_mut().unwrap() } else { fields }
+}
+
+/// Puts something in the place of a resource's field.
+fn with_field(resource: &Received, kind: ResourceType, field: &str, put: Value) -> Received {
+    let mut body = value(&resource.body);
+    let fields = fields(&mut body, kind);
+    fields.retain(|(name, _)| name.as_text() != Some(field));
+    fields.push((Value::Text(field.to_owned()), put));
+    Received { body: bytes(&body), ..resource.clone() }
+}
+
+fn of(resources: &[Typed], kind: ResourceType) -> &Received {
+    &resources.iter().find(|(of, _)| *of == kind).unwrap().1
+}
+
+fn unknown() -> Value {
+    Value::Map(vec![(Value::Text("teleport".to_owned()), Value::Map(Vec::new()))])
+}
+
+#[test]
+fn fields_of_a_later_release_are_ignored() {
+    for (name, model) in examples() {
+        let later: Vec<Typed> = written(&model)
+            .into_iter()
+            .map(|(kind, one)| (kind, with_field(&one, kind, "fromALaterRelease", unknown())))
+            .collect();
+        let came = assembly(&later).model().unwrap();
+        assert_eq!(came.ports, model.ports, "{name}");
+    }
+}
+
+/// A rule that does something that this release does not know is refused alone: what it was serves on, and the rest of the
+/// response is taken.
+#[test]
+fn a_rule_that_is_not_understood_is_refused_alone() {
+    let model = example("quickstart");
+    let resources = written(&model);
+    let mut assembly = assembly(&resources);
+    let before = assembly.model().unwrap();
+    let rules: Vec<&Received> =
+        resources.iter().filter(|(kind, _)| *kind == ResourceType::NativeRule).map(|(_, one)| one).collect();
+    let strange = with_field(rules[0], ResourceType::NativeRule, "action", unknown());
+    let good = with_field(rules[1], ResourceType::NativeRule, "retry", Value::Null);
+    let refused = assembly.apply(ResourceType::NativeRule, vec![strange, good], &[]);
+    assert_eq!(refused.iter().map(|one| &one.name).collect::<Vec<_>>(), [&rules[0].name]);
+    assert!(refused[0].why.contains("teleport"), "{refused:?}");
+    assert_eq!(assembly.model().unwrap().ports, before.ports);
+    assert_eq!(refusal(&refused), format!("Error in resource(s) {}: {}", refused[0].name, refused[0].why));
+}
+
+/// What was never understood harms itself: everything else serves, and nothing waits for it.
+#[test]
+fn what_was_never_understood_harms_itself_alone() {
+    for kind in ResourceType::NATIVE {
+        for (name, model) in examples() {
+            let mut resources = written(&model);
+            let Some(one) = resources.iter_mut().find(|(of, _)| *of == kind) else { continue };
+            one.1.body = bytes(&unknown());
+            let broken = one.1.name.clone();
+            let mut assembly = Assembly::new();
+            let mut refused = BTreeSet::new();
+            for kind in ResourceType::NATIVE {
+                let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
+                refused.extend(assembly.apply(kind, of_kind.collect(), &[]).into_iter().map(|one| one.name));
+            }
+            assert_eq!(refused, [broken].into(), "{name}");
+            let came = assembly.model();
+            assert!(came.is_some_and(|came| is_whole(&came)), "{name}: {:?}", assembly.awaits());
+        }
+    }
+}
+
+fn targets(model: &Model) -> Vec<Target> {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let rules = listeners.flat_map(|listener| &listener.routes).flat_map(|route| &route.rules);
+    let backends = rules.filter_map(|rule| match &rule.action {
+        Action::Forward(forward) => Some(&forward.backends),
+        _ => None,
+    });
+    backends.flatten().map(|backend| backend.target.clone()).collect()
+}
+
+/// Who is led to a cluster that is not understood gets 500, and what is led elsewhere is as it was.
+#[test]
+fn what_leads_to_a_cluster_that_is_not_understood_fails() {
+    let model = example("quickstart");
+    let mut resources = written(&model);
+    let cluster = of(&resources, ResourceType::NativeCluster).name.clone();
+    resources
+        .iter_mut()
+        .filter(|(_, one)| one.name == cluster)
+        .for_each(|(_, one)| one.body = bytes(&unknown()));
+    let mut assembly = Assembly::new();
+    for kind in ResourceType::NATIVE {
+        let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
+        assembly.apply(kind, of_kind.collect(), &[]);
+    }
+    let came = assembly.model().unwrap();
+    let mut failed = 0;
+    for (sent, came) in targets(&model).iter().zip(targets(&came)) {
+        match (sent, came) {
+            (Target::Cluster(key), Target::Fail(failure)) if key.to_string() == cluster => {
+                assert_eq!(failure.status, 500);
+                failed += 1;
+            }
+            (sent, came) => assert_eq!(*sent, came),
+        }
+    }
+    assert!(failed > 0);
+    let again = assembly.model().unwrap();
+    assert!(Arc::ptr_eq(&came, &again));
+}
+
+/// No body makes anything but a refusal, whatever is cut off or put in.
+#[test]
+fn a_broken_body_is_refused() {
+    let resources = written(&example("certificates.yaml"));
+    for (kind, resource) in &resources {
+        for end in 0..resource.body.len() {
+            let cut = Received { body: resource.body[..end].to_vec(), ..resource.clone() };
+            assert_eq!(Assembly::new().apply(*kind, vec![cut], &[]).len(), 1, "{} to {end}", resource.name);
+        }
+        let longer = Received { body: [&resource.body[..], &[0]].concat(), ..resource.clone() };
+        assert_eq!(Assembly::new().apply(*kind, vec![longer], &[]).len(), 1, "{}", resource.name);
+        let other = Received { name: format!("{}0", resource.name), ..resource.clone() };
+        let named = *kind != ResourceType::NativeRoute;
+        assert_eq!(
+            Assembly::new().apply(*kind, vec![other], &[]).len(),
+            usize::from(named),
+            "{}",
+            resource.name
+        );
+    }
+}
+
+/// Endpoints move while another change is half there; nothing else does.
+#[test]
+fn endpoints_wait_for_nothing() {
+    let model = example("quickstart");
+    let resources = written(&model);
+    let mut assembly = assembly(&resources);
+    let before = assembly.model().unwrap();
+    let cluster = of(&resources, ResourceType::NativeCluster);
+    assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
+    let key = before.endpoints.keys().next().unwrap().clone();
+    let moved = of(&resources, ResourceType::NativeEndpoints);
+    assert_eq!(moved.name, key.to_string());
+    let nowhere = with_field(moved, ResourceType::NativeEndpoints, "endpoints", Value::Array(Vec::new()));
+    assert_eq!(assembly.apply(ResourceType::NativeEndpoints, vec![nowhere], &[]), []);
+    let after = assembly.model().unwrap();
+    assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
+    assert_eq!(after.endpoints.get(&key).unwrap().endpoints, []);
+    assert!(Arc::ptr_eq(&after.clusters, &before.clusters));
+    assert_eq!(after.ports, before.ports);
+}
+
+/// What serves on because the version after it was refused may refer to what its controller has taken away since. It harms
+/// itself alone then, and everything else changes on.
+#[test]
+fn nobody_waits_for_what_is_gone() {
+    for name in ["quickstart", "certificates.yaml"] {
+        let resources = written(&example(name));
+        for (kind, outdated) in &resources {
+            let strange = Received { body: bytes(&unknown()), ..outdated.clone() };
+            for (of, gone) in resources.iter().filter(|(of, one)| (of, &one.name) != (kind, &outdated.name)) {
+                let mut assembly = assembly(&resources);
+                assembly.model().unwrap();
+                assert_eq!(assembly.apply(*kind, vec![strange.clone()], &[]).len(), 1);
+                assembly.apply(*of, Vec::new(), std::slice::from_ref(&gone.name));
+                let came = assembly.model().unwrap();
+                assert_eq!(assembly.awaits(), None, "{}, without {}", outdated.name, gone.name);
+                assert!(is_whole(&came), "{}, without {}", outdated.name, gone.name);
+            }
+        }
+    }
+}
+
+/// Once nothing is outdated, who refers to what is gone waits for it, as for anything that is on its way.
+#[test]
+fn what_is_gone_is_waited_for_by_who_is_not_outdated() {
+    let resources = written(&example("quickstart"));
+    let mut assembly = assembly(&resources);
+    let (rule, cluster) =
+        (of(&resources, ResourceType::NativeRule), of(&resources, ResourceType::NativeCluster));
+    let strange = Received { body: bytes(&unknown()), ..rule.clone() };
+    assembly.apply(ResourceType::NativeRule, vec![strange], &[]);
+    assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
+    assembly.model().unwrap();
+    assert_eq!(assembly.awaits(), None);
+    assembly.apply(ResourceType::NativeRule, vec![rule.clone()], &[]);
+    assembly.model().unwrap();
+    assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
+}

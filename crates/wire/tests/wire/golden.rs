@@ -1,0 +1,121 @@
+//! Neighbouring releases understand each other. `golden/RELEASE.cbor` is what that release wrote of the examples that it had:
+//! of each its name, its resources, and the model as it is shown.
+//!
+//! `GOLDEN=write cargo test -p portcullis-wire --test wire golden` writes the file of this release, while that is being made.
+
+use std::path::PathBuf;
+
+use ciborium::Value;
+use portcullis_ads::{Received, ResourceType};
+use serde::{Deserialize, Serialize};
+
+use super::models::{Typed, assembly, examples, written};
+
+#[derive(Deserialize, Serialize)]
+struct Golden {
+    example: String,
+    /// By the type's URL and the name.
+    resources: Vec<(String, String, Value)>,
+    shown: String,
+}
+
+fn folder() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
+}
+
+/// This release's file.
+fn own() -> PathBuf {
+    folder().join(concat!(env!("CARGO_PKG_VERSION"), ".cbor"))
+}
+
+fn golden() -> Vec<Golden> {
+    let of = |(example, model): (String, std::sync::Arc<portcullis_model::Model>)| Golden {
+        example,
+        resources: written(&model)
+            .into_iter()
+            .map(|(kind, one)| {
+                (kind.url().to_owned(), one.name, ciborium::from_reader(one.body.as_slice()).unwrap())
+            })
+            .collect(),
+        shown: shown(&assembly(&written(&model)).model().unwrap()),
+    };
+    examples().into_iter().map(of).collect()
+}
+
+fn shown(model: &portcullis_model::Model) -> String {
+    serde_json::to_string(model).unwrap()
+}
+
+fn json(text: &str) -> Value {
+    serde_json::from_str(text).unwrap()
+}
+
+/// The file of every release so far, this one's too.
+fn releases() -> Vec<(String, Vec<Golden>)> {
+    if std::env::var("GOLDEN").is_ok_and(|word| word == "write") {
+        let mut bytes = Vec::new();
+        ciborium::into_writer(&golden(), &mut bytes).unwrap();
+        std::fs::write(own(), bytes).unwrap();
+    }
+    assert!(own().exists(), "this release has no golden file: write it as this module says");
+    let files = std::fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path());
+    let read = |path: PathBuf| {
+        let bytes = std::fs::read(&path).unwrap();
+        (path.file_name().unwrap().to_string_lossy().into_owned(), ciborium::from_reader(&*bytes).unwrap())
+    };
+    files.map(read).collect()
+}
+
+fn typed(golden: &Golden) -> Vec<Typed> {
+    let typed = |(url, name, body): &(String, String, Value)| {
+        let mut bytes = Vec::new();
+        ciborium::into_writer(body, &mut bytes).unwrap();
+        let received = Received { name: name.clone(), version: String::new(), body: bytes };
+        (ResourceType::of_url(url).unwrap(), received)
+    };
+    golden.resources.iter().map(typed).collect()
+}
+
+/// Whether who understands the new understands the old: no field is gone, and no value is another.
+fn has_all_of(new: &Value, old: &Value) -> bool {
+    match (new, old) {
+        (Value::Map(new), Value::Map(old)) => old
+            .iter()
+            .all(|(name, value)| new.iter().any(|(known, other)| known == name && has_all_of(other, value))),
+        (Value::Array(new), Value::Array(old)) => {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| has_all_of(new, old))
+        }
+        (new, old) => new == old,
+    }
+}
+
+/// A proxy of this release takes from a controller of that one what it meant.
+#[test]
+fn what_earlier_releases_wrote_means_what_it_did() {
+    for (release, all) in releases() {
+        for golden in all {
+            let came = assembly(&typed(&golden)).model().unwrap();
+            let (now, then): (Value, Value) = (json(&shown(&came)), json(&golden.shown));
+            assert!(has_all_of(&now, &then), "{release}: {}: {then:?} became {now:?}", golden.example);
+        }
+    }
+}
+
+/// A proxy of that release takes from a controller of this one what it knows.
+#[test]
+fn earlier_releases_find_what_they_know() {
+    for (release, all) in releases() {
+        for golden in all {
+            let came = assembly(&typed(&golden)).model().unwrap();
+            for (kind, one) in written(&came) {
+                let new: Value = ciborium::from_reader(one.body.as_slice()).unwrap();
+                let old = golden
+                    .resources
+                    .iter()
+                    .find(|(url, name, _)| (url, name) == (&kind.url().to_owned(), &one.name));
+                let (.., old) = old.unwrap_or_else(|| panic!("{release}: {} is new", one.name));
+                assert!(has_all_of(&new, old), "{release}: {}: {old:?} became {new:?}", one.name);
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The models that the examples come to, and the resources that they are written as.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use portcullis_ads::{Received, ResourceType, Snapshot};
+use portcullis_model::{ClusterKey, Model};
+use portcullis_resolve::{Engine, resolve};
+use portcullis_store::{Change, Store};
+use portcullis_wire::{Assembly, NativeTranslator};
+
+/// A resource with its type.
+pub(crate) type Typed = (ResourceType, Received);
+
+/// The model of every example, by name.
+pub(crate) fn examples() -> Vec<(String, Arc<Model>)> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples");
+    let mut paths: Vec<PathBuf> =
+        std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    paths.retain(|path| path.is_dir() || path.extension().is_some_and(|extension| extension == "yaml"));
+    paths.sort();
+    let name = |path: &PathBuf| path.file_stem().unwrap().to_string_lossy().into_owned();
+    paths.into_iter().map(|path| (name(&path), of(path))).collect()
+}
+
+/// The model of one example.
+pub(crate) fn example(name: &str) -> Arc<Model> {
+    of(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(name))
+}
+
+fn of(path: PathBuf) -> Arc<Model> {
+    let mut store = Store::new();
+    store.apply(portcullis_files::load(&[path]).objects.into_iter().map(Change::Put));
+    resolve(&store, &Engine::native_from_files().assuming_bound()).model
+}
+
+/// What a model is written as, in the order of types.
+pub(crate) fn written(model: &Arc<Model>) -> Vec<Typed> {
+    all(NativeTranslator::new().update(model))
+}
+
+pub(crate) fn all(snapshot: &Snapshot) -> Vec<Typed> {
+    let typed = |kind| snapshot.of(kind).map(move |resource| (kind, Received::from(&**resource)));
+    ResourceType::NATIVE.into_iter().flat_map(typed).collect()
+}
+
+/// An assembly that has got everything, by one response a type.
+pub(crate) fn assembly(resources: &[Typed]) -> Assembly {
+    let mut assembly = Assembly::new();
+    for kind in ResourceType::NATIVE {
+        let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
+        assert_eq!(assembly.apply(kind, of_kind.collect(), &[]), []);
+    }
+    assembly
+}
+
+/// The clusters that a model leads to.
+pub(crate) fn led_to(model: &Model) -> Vec<&ClusterKey> {
+    let listeners = || model.ports.values().flat_map(|port| &port.listeners);
+    let routes = listeners().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
+    let rules = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.clusters());
+    let below =
+        listeners().flat_map(|listener| listener.protocol.l4_routes()).flat_map(|route| route.clusters());
+    rules.chain(below).chain(listeners().flat_map(|listener| listener.filters.clusters())).collect()
+}
+
+/// Whether everything that a model leads to is there.
+pub(crate) fn is_whole(model: &Model) -> bool {
+    led_to(model)
+        .into_iter()
+        .all(|key| model.clusters.contains_key(key) && model.endpoints.contains_key(&key.endpoints))
+}

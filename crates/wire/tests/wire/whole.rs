@@ -1,0 +1,131 @@
+//! What is sent whole comes whole.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_ads::ResourceType;
+use portcullis_model::{Certificate, Model, Route, Rule};
+use portcullis_wire::{Assembly, NativeTranslator};
+
+use super::models::{all, assembly, example, examples, is_whole, led_to, written};
+
+/// Certificates with their keys, by the object that they are of.
+fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let served = listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
+    let own = model.clusters.values().filter_map(|cluster| cluster.tls.as_ref()?.identity.as_ref());
+    let key = |one: &Arc<Certificate>| (one.origin().to_string(), one.private_key().secret_der().to_vec());
+    served.chain(own).map(key).collect()
+}
+
+#[test]
+fn every_example_comes_as_it_was() {
+    let mut with_keys = 0;
+    for (name, model) in examples() {
+        let mut assembly = assembly(&written(&model));
+        let came = assembly.model().unwrap_or_else(|| panic!("{name} lacks {:?}", assembly.awaits()));
+        assert_eq!(came.ports, model.ports, "{name}");
+        assert!(is_whole(&came), "{name}");
+        for key in led_to(&model) {
+            assert_eq!(came.clusters.get(key), model.clusters.get(key), "{name}");
+            assert_eq!(came.endpoints.get(&key.endpoints), model.endpoints.get(&key.endpoints), "{name}");
+        }
+        assert_eq!(keys(&came), keys(&model), "{name}");
+        with_keys += keys(&model).len();
+    }
+    assert!(with_keys > 0, "no example has a certificate");
+}
+
+/// What is written follows from the model alone.
+#[test]
+fn what_came_is_written_as_it_was() {
+    for (name, model) in examples() {
+        let sent = written(&model);
+        let came = assembly(&sent).model().unwrap();
+        assert_eq!(written(&came), sent, "{name}");
+    }
+}
+
+/// Keys are in secrets and nowhere else, in no form that a search would find.
+#[test]
+fn keys_are_in_secrets_alone() {
+    let contains = |body: &[u8], part: &[u8]| body.windows(part.len()).any(|window| window == part);
+    let mut found = 0;
+    for (name, model) in examples() {
+        for (kind, resource) in written(&model) {
+            for key in keys(&model).values() {
+                let holds = contains(&resource.body, key);
+                assert!(!holds || kind == ResourceType::NativeSecret, "{name}: {}", resource.name);
+                found += usize::from(holds);
+            }
+            assert!(!contains(&resource.body, b"PRIVATE KEY"), "{name}: {}", resource.name);
+            assert!(!format!("{resource:?}").contains(&format!("{:?}", resource.body)), "{name}");
+        }
+    }
+    assert!(found > 0, "no secret has its key");
+}
+
+/// After a change of one rule everything else is the same allocation: engines find by that what to build anew.
+#[test]
+fn what_did_not_change_stays_where_it_is() {
+    let mut model = Model::clone(&example("quickstart"));
+    let (mut translator, mut assembly) = (NativeTranslator::new(), Assembly::new());
+    let mut send = |model: &Model| {
+        let snapshot = translator.update(&Arc::new(model.clone()));
+        let resources = all(snapshot);
+        for kind in ResourceType::NATIVE {
+            let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
+            assert_eq!(assembly.apply(kind, of_kind.collect(), &[]), []);
+        }
+        assembly.model().unwrap()
+    };
+    let before = send(&model);
+    assert!(Arc::ptr_eq(&send(&model), &before), "an equal model is the same");
+    let changed = change_a_rule(&mut model);
+    let after = send(&model);
+    let (mut same, mut other) = (0, 0);
+    for (address, port) in &after.ports {
+        let old = before.ports[address].listeners.iter();
+        for (new, old) in port.listeners.iter().zip(old) {
+            assert_eq!(new.protocol.tls().map(Arc::as_ptr), old.protocol.tls().map(Arc::as_ptr));
+            for (new, old) in new.routes.iter().zip(&old.routes) {
+                let stays = Arc::ptr_eq(new, old);
+                assert_eq!(stays, new.origin.to_string() != changed, "{}", new.origin);
+                if stays {
+                    same += 1;
+                } else {
+                    other += 1;
+                }
+                for (new, old) in new.rules.iter().zip(&old.rules) {
+                    assert_eq!(Arc::ptr_eq(new, old), new == old, "{:?}", new.id);
+                }
+            }
+        }
+    }
+    assert!(same > 0 && other > 0, "{same} routes stay, {other} do not");
+    assert!(
+        Arc::ptr_eq(&after.clusters, &before.clusters) && Arc::ptr_eq(&after.endpoints, &before.endpoints)
+    );
+}
+
+/// Gives the first rule of the first route another timeout; returns the route's name.
+fn change_a_rule(model: &mut Model) -> String {
+    let first = Arc::clone(
+        model.ports.values().flat_map(|port| &port.listeners).flat_map(|l| &l.routes).next().unwrap(),
+    );
+    let mut rules = first.rules.clone();
+    let mut rule = Rule::clone(&rules[0]);
+    rule.timeouts.request = Some(std::time::Duration::from_secs(77));
+    rules[0] = Arc::new(rule);
+    let changed = Arc::new(Route { rules, ..Route::clone(&first) });
+    for port in model.ports.values_mut() {
+        for (index, listener) in port.listeners.clone().iter().enumerate() {
+            if let Some(at) = listener.routes.iter().position(|route| Arc::ptr_eq(route, &first)) {
+                let mut listener = Arc::clone(listener);
+                Arc::make_mut(&mut listener).routes.replace(at, Arc::clone(&changed));
+                Arc::make_mut(port).listeners.replace(index, listener);
+            }
+        }
+    }
+    first.origin.to_string()
+}

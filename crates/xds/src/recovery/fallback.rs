@@ -1,0 +1,142 @@
+//! What serves in the place of a resource that an Envoy rejects.
+//!
+//! Envoy keeps the version that it had. That will do unless the rejected one protects more: then what it would have protected is
+//! closed.
+//!
+//! Source: `docs/reference/semantics.md`, on failing closed.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use portcullis_ads::Resource;
+use portcullis_ads::recovery::{Fallback, ListenerRecovery};
+use portcullis_model::{
+    AccessLog, Action, ClientMode, Failure, FailureReason, Listener, ListenerFilters, ListenerProtocol, Rule,
+    Target, TlsOptions, TlsServer,
+};
+
+use crate::listeners::ListenerSource;
+use crate::routes::Source;
+
+impl ListenerRecovery for ListenerSource {
+    /// Removes the log file that Envoy cannot open. If the message names none, removes all access logs, because a format or a
+    /// condition may be at fault.
+    fn without_logs(&self, nack_message: &str) -> Option<Arc<Resource>> {
+        let is_named = |file: &Arc<str>| nack_message.contains(&format!("file '{file}'"));
+        let without_file = |listener: &Listener| {
+            let kept = |log: &AccessLog| AccessLog {
+                files: log.files.iter().filter(|file| !is_named(file)).cloned().collect(),
+                ..log.clone()
+            };
+            let has_it = listener.access_logs.iter().any(|log| log.files.iter().any(is_named));
+            has_it.then(|| Listener {
+                access_logs: listener.access_logs.iter().map(kept).collect(),
+                ..listener.clone()
+            })
+        };
+        let without_any = |listener: &Listener| {
+            (!listener.access_logs.is_empty())
+                .then(|| Listener { access_logs: Arc::default(), ..listener.clone() })
+        };
+        self.changed(without_file).or_else(|| self.changed(without_any))
+    }
+
+    fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
+        let Some(good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
+            let usual = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients: None };
+            let mut servers = self.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
+            let may_be_weaker = servers.any(|server| demands_more(server, &usual));
+            return if may_be_weaker { Fallback::Removed } else { Fallback::LastGood };
+        };
+        let wanted = self.port.listeners.iter();
+        let wanted: HashMap<_, _> =
+            wanted.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
+        let closed = good.changed(|listener| {
+            let wanted = wanted.get(&(&listener.hostname, listener.protocol.as_str()))?;
+            let is_weaker = turns_away_more(wanted, &listener.protocol);
+            is_weaker
+                .then(|| Listener { protocol: without_connections(&listener.protocol), ..listener.clone() })
+        });
+        closed.map_or(Fallback::LastGood, Fallback::Closed)
+    }
+}
+
+/// Whether a listener may close connections that its earlier version serves: by TLS, or by a route below HTTP that fails.
+fn turns_away_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
+    let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| demands_more(server, earlier));
+    let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
+    earlier.tls().is_some_and(by_tls)
+        || changed.any(|route| route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_))))
+}
+
+/// Whether a TLS server may turn away clients that an earlier one lets in, by their certificates or their version.
+fn demands_more(server: &TlsServer, earlier: &TlsServer) -> bool {
+    let validates = server.clients.as_ref().is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
+    (validates && server.clients != earlier.clients)
+        || server.options.min_version > earlier.options.min_version
+}
+
+fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
+    match protocol {
+        ListenerProtocol::Http => ListenerProtocol::Http, // its route table protects it
+        ListenerProtocol::Https(_) => ListenerProtocol::Https(None),
+        ListenerProtocol::Http3(_) => ListenerProtocol::Http3(None),
+        ListenerProtocol::TlsTerminate(..) => ListenerProtocol::TlsTerminate(None, Vec::new()),
+        ListenerProtocol::TlsPassthrough(_) => ListenerProtocol::TlsPassthrough(Vec::new()),
+        ListenerProtocol::Tcp(_) => ListenerProtocol::Tcp(Vec::new()),
+        ListenerProtocol::Udp(_) => ListenerProtocol::Udp(Vec::new()),
+    }
+}
+
+/// The route table that an Envoy has, in which the listeners that a rejected one protects more answer 500, and with the hostnames
+/// of the port as they are now; nothing if that is what it has.
+pub(crate) fn table(rejected: &Source, good: Option<&Source>) -> Option<Source> {
+    let before = good.iter().flat_map(|good| &good.listeners).map(|listener| (&listener.hostname, listener));
+    let before: HashMap<_, _> = before.collect();
+    let mut differs = good.is_some_and(|good| good.others != rejected.others);
+    let mut listeners = Vec::new();
+    for listener in &rejected.listeners {
+        let earlier = before.get(&listener.hostname).copied();
+        if listener_protects_more(listener, earlier.map(|earlier| &**earlier)) {
+            differs = true;
+            listeners.push(Arc::new(closed(listener)));
+        } else {
+            listeners.extend(earlier.cloned());
+        }
+    }
+    let clusters = good.map(|good| good.clusters.clone()).unwrap_or_default();
+    differs.then(|| Source {
+        listeners,
+        others: Arc::clone(&rejected.others),
+        scheme: rejected.scheme,
+        clusters,
+    })
+}
+
+fn closed(listener: &Listener) -> Listener {
+    let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::default() };
+    let (routes, grpc_routes) = Default::default();
+    Listener { filters: ListenerFilters::Fail(failure), routes, grpc_routes, ..listener.clone() }
+}
+
+fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bool {
+    if !listener.filters.is_empty() && earlier.is_none_or(|earlier| earlier.filters != listener.filters) {
+        return true;
+    }
+    let had = earlier.iter().flat_map(|earlier| earlier.routes.iter().chain(&earlier.grpc_routes));
+    let had: HashMap<_, _> = had.map(|route| (&route.origin, route)).collect();
+    listener.routes.iter().chain(&listener.grpc_routes).any(|route| {
+        let had = had.get(&route.origin).filter(|had| had.hostnames == route.hostnames);
+        let had = |rule: &Rule| had?.rules.iter().find(|had| had.id == rule.id).map(|had| &**had);
+        route.rules.iter().any(|rule| protects_more(rule, had(rule)))
+    })
+}
+
+/// Whether a rule is protected, and its earlier version lets requests through that it would not.
+pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
+    let fails = |rule: &Rule| matches!(rule.action, Action::Fail(_));
+    let is_as_strict = |earlier: &Rule| {
+        earlier.matches == rule.matches && (fails(earlier) || earlier.protections().eq(rule.protections()))
+    };
+    rule.is_protected() && !earlier.is_some_and(is_as_strict)
+}

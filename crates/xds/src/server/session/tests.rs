@@ -1,7 +1,0 @@
-//! Random snapshots and random clients, and the rules of the protocol one by one.
-
-mod native;
-mod order;
-mod protocol;
-mod random;
-mod tables;

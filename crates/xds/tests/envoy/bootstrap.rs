@@ -1,0 +1,109 @@
+//! What may become of a bootstrap, and what not.
+
+use portcullis_fleet::host::Options;
+use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
+use serde_json::{Value, json};
+
+fn default() -> Value {
+    Options::new("local", "local", "").usual_bootstrap()
+}
+
+/// What becomes of the default; where that is a bootstrap, a real Envoy accepts it.
+fn changed(change: &BootstrapChange) -> Result<Value, String> {
+    let changed = changed_bootstrap(&default(), change).map_err(|error| error.to_string())?;
+    if let Some(envoy) = portcullis_envoy::for_test() {
+        assert_eq!(portcullis_envoy::refusal(&envoy, &changed).unwrap(), None, "{changed:#}");
+    }
+    Ok(changed)
+}
+
+fn patch(op: &str, path: &str, json_path: Option<&str>, value: Value) -> BootstrapChange {
+    BootstrapChange::Patch(vec![PatchOperation {
+        op: op.to_owned(),
+        path: Some(path.to_owned()).filter(|path| !path.is_empty()),
+        json_path: json_path.map(str::to_owned),
+        from: None,
+        value: Some(value).filter(|value| !value.is_null()),
+    }])
+}
+
+fn unchanged() -> Value {
+    changed(&BootstrapChange::Patch(Vec::new())).unwrap()
+}
+
+#[test]
+fn the_default_replaced_by_itself_is_the_default() {
+    assert_eq!(changed(&BootstrapChange::Replace(unchanged())).unwrap(), unchanged());
+    assert_eq!(changed(&BootstrapChange::Merge(json!({}))).unwrap(), unchanged());
+}
+
+/// Lists grow, messages are merged, and what packs a message is replaced whole.
+#[test]
+fn merging_is_that_of_protocol_buffers() {
+    let added = json!({
+        "static_resources": {"clusters": [{"name": "mine", "type": "STATIC"}]},
+        "layered_runtime": {"layers": [{"name": "mine", "static_layer": {"a": 1}}]},
+        "overload_manager": {"refresh_interval": "1s"},
+    });
+    let merged = changed(&BootstrapChange::Merge(added)).unwrap();
+    let before = unchanged();
+    let count = |json: &Value, at: &str| json.pointer(at).and_then(Value::as_array).map(Vec::len).unwrap();
+    for list in ["/static_resources/clusters", "/layered_runtime/layers"] {
+        assert_eq!(count(&merged, list), count(&before, list) + 1, "{list}");
+    }
+    assert_eq!(merged["overload_manager"]["refresh_interval"], "1s");
+    assert_eq!(
+        merged["overload_manager"]["resource_monitors"],
+        before["overload_manager"]["resource_monitors"]
+    );
+}
+
+#[test]
+fn patches_reach_what_a_jsonpath_finds() {
+    let timeouts = patch("replace", "", Some("$.static_resources.clusters[*].connect_timeout"), json!("9s"));
+    let patched = changed(&timeouts).unwrap();
+    let clusters = patched["static_resources"]["clusters"].as_array().unwrap();
+    assert!(clusters.iter().any(|cluster| cluster["connect_timeout"] == "9s"), "{clusters:?}");
+    let below = patch("add", "/alt_stat_name", Some("$.static_resources.clusters[0]"), json!("first"));
+    assert_eq!(changed(&below).unwrap()["static_resources"]["clusters"][0]["alt_stat_name"], "first");
+}
+
+/// `from` is where it is taken from, as it is before the operation.
+#[test]
+fn what_is_copied_is_there_twice() {
+    let copied = changed(&BootstrapChange::Patch(vec![PatchOperation {
+        op: "copy".to_owned(),
+        path: Some("/static_resources/clusters/0/alt_stat_name".to_owned()),
+        json_path: None,
+        from: Some("/static_resources/clusters/0/name".to_owned()),
+        value: None,
+    }]));
+    let cluster = &copied.unwrap()["static_resources"]["clusters"][0];
+    assert_eq!(cluster["alt_stat_name"], cluster["name"]);
+}
+
+#[test]
+fn what_ties_an_envoy_to_its_controller_stays() {
+    let refused = |change: BootstrapChange| changed(&change).unwrap_err();
+    let merge = BootstrapChange::Merge;
+    assert_eq!(refused(merge(json!({"node": {"id": "x"}}))), "node is not to be changed");
+    assert_eq!(refused(merge(json!({"admin": {"profile_path": "/x"}}))), "admin is not to be changed");
+    let remove = |path| refused(patch("remove", path, None, Value::Null));
+    assert_eq!(remove("/dynamic_resources/ads_config"), "dynamic_resources is not to be changed");
+    let discovery = "the load_assignment of cluster portcullis_discovery is not to be changed";
+    assert_eq!(remove("/static_resources/clusters"), discovery);
+    assert_eq!(refused(BootstrapChange::Replace(json!({}))), "node is not to be changed");
+    let waits = patch("replace", "/dynamic_resources/cds_config/initial_fetch_timeout", None, json!("5s"));
+    assert!(changed(&waits).is_ok());
+}
+
+#[test]
+fn what_is_no_bootstrap_and_what_does_not_fit_is_told() {
+    let refused = |change: BootstrapChange| changed(&change).unwrap_err();
+    let unknown = refused(BootstrapChange::Merge(json!({"no_such_field": 1})));
+    assert!(unknown.contains("no_such_field"), "{unknown}");
+    let absent = refused(patch("remove", "/nothing", None, Value::Null));
+    assert!(absent.starts_with("operation 0: "), "{absent}");
+    let nothing = refused(patch("remove", "", Some("$.nothing"), Value::Null));
+    assert_eq!(nothing, "operation 0: $.nothing finds nothing");
+}
