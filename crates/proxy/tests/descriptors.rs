@@ -1,5 +1,5 @@
-//! What happens when the process has no file descriptor left, and what is logged of it. A process of its own, for
-//! it lowers its limit.
+//! Behaviour and logging when file descriptors run out. A separate test binary, because it lowers the process's
+//! limit.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -49,7 +49,7 @@ impl Write for Log {
 }
 
 impl Log {
-    /// Logs from now on what all threads have to say.
+    /// Captures the log of all threads from now on.
     fn start() -> Log {
         let log = Log::default();
         let writer = log.clone();
@@ -71,7 +71,7 @@ fn ticks(stat: &File) -> u64 {
 }
 
 #[test]
-fn without_descriptors_accepting_pauses_and_goes_on_when_there_are_some() {
+fn accepting_pauses_without_descriptors_and_then_resumes() {
     let mut holder = Holder::start(); // first: it keeps the higher limit
     let stat = File::open("/proc/self/stat").unwrap(); // while there is a descriptor for it
     setrlimit(Resource::Nofile, Rlimit { current: Some(LIMIT / 2), maximum: Some(LIMIT) }).unwrap();
@@ -85,10 +85,10 @@ fn without_descriptors_accepting_pauses_and_goes_on_when_there_are_some() {
     let began = Instant::now();
     while proxy.open_connections() <= LIMIT / 2 {
         assert!(began.elapsed() < Duration::from_secs(10), "the soft limit was not raised");
-        std::thread::sleep(Duration::from_millis(5)); // accepting is not announced
+        std::thread::sleep(Duration::from_millis(5)); // there is no event for an accept
     }
     let (before, since) = (ticks(&stat), Instant::now());
-    std::thread::sleep(Duration::from_millis(500)); // what is measured is that nothing happens
+    std::thread::sleep(Duration::from_millis(500)); // checks that the proxy stays idle
     let busy = Duration::from_millis(10 * (ticks(&stat) - before));
     assert!(busy < since.elapsed() / 4, "spins: {busy:?}");
     let logged = || (log.lines_with("accepting pauses"), log.lines_with("accepting goes on"));
@@ -107,6 +107,6 @@ fn without_descriptors_accepting_pauses_and_goes_on_when_there_are_some() {
     assert_eq!(&status, b"HTTP/1.1 404");
     while logged() != (1, 1) {
         assert!(since.elapsed() < Duration::from_secs(20), "{:?}", logged());
-        std::thread::sleep(Duration::from_millis(5)); // it is logged when it has been so for a while
+        std::thread::sleep(Duration::from_millis(5)); // logged only after the condition has lasted a while
     }
 }

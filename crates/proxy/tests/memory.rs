@@ -1,4 +1,4 @@
-//! What an idle connection costs. A process of its own, for nothing else may allocate meanwhile.
+//! The memory cost of an idle connection. A separate test binary, so that nothing else allocates meanwhile.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -26,7 +26,7 @@ fn hold_connections() {
     holder::hold();
 }
 
-/// Memory of this process that is there, in bytes.
+/// This process's resident memory, in bytes.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();

@@ -1,4 +1,4 @@
-//! Another process that holds connections, so that this one has the proxy's ends alone.
+//! A child process that holds client connections, so that this process has only the proxy's ends.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -43,7 +43,7 @@ impl Holder {
     }
 }
 
-/// In the other process: does what it is told.
+/// The child's main loop: runs the parent's commands.
 pub(crate) fn hold() {
     if std::env::var_os(HOLD).is_none() {
         return;
@@ -74,7 +74,7 @@ pub(crate) fn hold() {
     drop(held);
 }
 
-/// One HTTP listener without routes, which answers 404.
+/// One HTTP listener without routes, which responds with 404.
 pub(crate) fn model() -> Arc<Model> {
     let gateway = Origin { kind: "Gateway".into(), namespace: "default".into(), name: "gateway".into() };
     let listener = Listener {

@@ -1,4 +1,4 @@
-//! ExternalAuth: a service is asked about every request, and nothing passes without its word.
+//! ExternalAuth over HTTP: no request passes without the service's approval.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub(crate) fn auth() -> ExternalAuth {
     }
 }
 
-/// Says in its answer what came, head and body.
+/// A backend that echoes the request's head and body.
 pub(crate) fn telling() -> Backend {
     Backend::scripted(|connection: &mut Connection| {
         while let Some(head) = connection.request() {
@@ -43,7 +43,7 @@ pub(crate) fn telling() -> Backend {
     })
 }
 
-/// Takes a question whole and gives this answer.
+/// An authorization service that reads a check request and sends this response.
 pub(crate) fn answering(answer: &'static str) -> Backend {
     Backend::scripted(move |connection: &mut Connection| {
         while let Some(head) = connection.request() {
@@ -68,10 +68,10 @@ fn start(auth: ExternalAuth, service: &Backend) -> (Backend, Running) {
 const YES: &str = "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Type: text/yes\r\nX-User: ann\r\nx-role: a\r\n\
                    x-role: b\r\nHost: evil.test\r\nConnection: x-hop\r\nx-hop: 1\r\n\r\nyes";
 
-/// HTTPAuthConfig.allowedHeaders: method, host, path, Content-Length and Authorization are always there, and what is
-/// listed; the client's body is not, and passes.
+/// HTTPAuthConfig.allowedHeaders: the check request has the method, host, path, Content-Length, Authorization and
+/// the listed headers. The body goes only to the backend.
 #[test]
-fn the_service_sees_what_it_may() {
+fn the_check_request_has_only_the_allowed_headers() {
     let service = answering(YES);
     let listed = ExternalAuth {
         protocol: by_http("/check", &[]),
@@ -93,8 +93,8 @@ fn the_service_sees_what_it_may() {
     assert_eq!(names, ["authorization=me", "content-length=0", "cookie=k=v", "host=x.test"]);
 }
 
-/// HTTPAuthConfig.allowedResponseHeaders: what the service says replaces what the client said, who is never believed under
-/// a listed name; never Host, nor what is about the answer itself.
+/// HTTPAuthConfig.allowedResponseHeaders: the service's headers replace the client's, and a client's header with a
+/// listed name is always removed. Host and the response's own framing headers are never copied.
 #[test]
 fn the_backend_sees_what_the_service_adds() {
     let service = answering(YES);
@@ -122,9 +122,9 @@ fn the_backend_sees_what_the_service_adds() {
     assert_eq!(fields(&head, "host"), ["x.test"]);
 }
 
-/// Its refusal is the client's answer, whole; any status but 200 is one, and none that looks like consent is passed on.
+/// Any status but 200 is a denial and is returned to the client, except that another 2xx is not passed on.
 #[test]
-fn a_refusal_is_the_clients_answer() {
+fn a_denial_is_returned_to_the_client() {
     let refusal = "HTTP/1.1 401 No\r\nWWW-Authenticate: Basic\r\nContent-Length: 5\r\nConnection: x-hop\r\nx-hop: 1\r\n\r\nlogin";
     let service = answering(refusal);
     let (web, running) = start(auth(), &service);
@@ -147,7 +147,7 @@ fn a_refusal_is_the_clients_answer() {
 }
 
 #[test]
-fn without_an_answer_nothing_passes() {
+fn nothing_passes_if_the_service_does_not_respond() {
     let web = telling();
     let breaks = Backend::scripted(|connection| {
         connection.request();
@@ -169,7 +169,7 @@ fn without_an_answer_nothing_passes() {
 
 /// HTTPExternalAuthFilter.forwardBody: the service sees the body, a longer one is refused, and the backend gets it too.
 #[test]
-fn a_body_is_shown_and_then_sent() {
+fn a_forwarded_body_also_reaches_the_backend() {
     let service = telling();
     let web = telling();
     let show = ExternalAuth { body_limit: 5, request_headers: names(&["x-a"]), ..auth() };
@@ -215,9 +215,9 @@ fn a_body_is_shown_and_then_sent() {
     assert!(web.no_more_heads() && service.no_more_heads());
 }
 
-/// Browsers send no credentials with preflight requests: they are answered before anybody is asked.
+/// Browsers send no credentials with preflight requests, so CORS responds before authorization.
 #[test]
-fn a_preflight_request_is_answered_unasked() {
+fn a_preflight_request_skips_authorization() {
     let service = answering("HTTP/1.1 401 No\r\nContent-Length: 0\r\n\r\n");
     let web = telling();
     let cors = Cors {

@@ -1,4 +1,4 @@
-//! ExternalAuth by gRPC, its messages taken apart and put together byte by byte.
+//! ExternalAuth over gRPC, with messages encoded and decoded by hand.
 
 use std::sync::{Arc, Mutex};
 
@@ -64,7 +64,7 @@ fn at<'m>(message: &'m [u8], tags: &[usize]) -> &'m [u8] {
     tags.iter().fold(message, |message, tag| all(message, *tag).first().copied().unwrap_or_default())
 }
 
-/// A service that gives every call this answer, and where what it was asked is kept.
+/// A service that sends this response to every call, and the buffer that records the last check request.
 fn service(message: Vec<u8>, status: &'static str) -> (Http2Backend, Arc<Mutex<Vec<u8>>>) {
     let asked: Arc<Mutex<Vec<u8>>> = Arc::default();
     let kept = Arc::clone(&asked);
@@ -125,7 +125,7 @@ fn ask(running: &Running) -> Answer {
     )
 }
 
-/// `OkHttpResponse`: its headers go on to the backend in the place of the client's or, with `append`, beside them.
+/// `OkHttpResponse`: its headers replace the client's or, with `append`, are added to them.
 #[test]
 fn a_grant_changes_the_requests_headers() {
     let headers = [
@@ -163,7 +163,7 @@ fn a_grant_changes_the_requests_headers() {
     assert!(headers.contains(&(b"cookie", b"k=v")) && headers.contains(&(b"x-user", b"root")));
 }
 
-/// `HeaderValueOption.append_action`: what becomes of a header that is there, and of one that is not.
+/// `HeaderValueOption.append_action`, for a header that is present and for one that is absent.
 #[test]
 fn headers_go_where_their_action_says() {
     const IF_ABSENT: u8 = 1;
@@ -193,8 +193,8 @@ fn headers_go_where_their_action_says() {
     }
 }
 
-/// `HeaderValueOption.keep_empty_value`: without it an empty value is not added, and takes away what it would have
-/// replaced, for the client has said that.
+/// `HeaderValueOption.keep_empty_value`: without it an empty value is not added, but still removes the client's
+/// header of that name.
 #[test]
 fn an_empty_value_is_added_where_it_is_to_be_kept() {
     const OVERWRITE: u8 = 2;
@@ -213,9 +213,9 @@ fn an_empty_value_is_added_where_it_is_to_be_kept() {
     }
 }
 
-/// `OkHttpResponse`: parameters of the query are set and removed, and the client's answer gets headers, whoever gives it.
+/// `OkHttpResponse`: query parameters are set and removed, and headers are added to forwarded and local responses.
 #[test]
-fn a_grant_changes_the_query_and_the_answer() {
+fn a_grant_changes_the_query_and_the_response() {
     let parameter = |key: &str, value: &str| [field(1, key.as_bytes()), field(2, value.as_bytes())].concat();
     let granted = [
         field(6, &header("set-cookie", "a=1", false)),
@@ -245,17 +245,17 @@ fn a_grant_changes_the_query_and_the_answer() {
     }
 }
 
-/// The client's `X-User` would else reach the backend as what the service has said.
+/// Otherwise the backend would take the client's `X-User` for the service's.
 #[test]
-fn a_grant_with_a_header_that_cannot_be_sent_is_none() {
+fn a_grant_with_an_invalid_header_is_an_error() {
     let granted = field(2, &header("x-user", "ann\r\nx-admin: 1", false));
     let (service, _) = service([field(1, b""), field(3, &granted)].concat(), "0");
     assert_eq!(ask(&guarded(&[], 0, &web(), &service)).status, 503);
 }
 
-/// `DeniedHttpResponse` is the client's answer; without one it is 403.
+/// `DeniedHttpResponse` is returned to the client; without one the status is 403.
 #[test]
-fn a_refusal_is_the_clients_answer() {
+fn a_denial_is_returned_to_the_client() {
     let denied = [field(1, &number(1, 61)), field(2, &header("www-authenticate", "Basic", false))].concat();
     for (denied, expected) in [
         (
@@ -287,9 +287,9 @@ fn a_refusal_is_the_clients_answer() {
     }
 }
 
-/// A call that fails, and an answer that is none, let nothing pass.
+/// A failed call or a malformed response denies the request.
 #[test]
-fn without_a_valid_answer_nothing_passes() {
+fn without_a_valid_response_nothing_passes() {
     for (message, status) in [(field(1, b""), "14"), (vec![0xff, 0xff], "0")] {
         let (service, _) = service(message, status);
         let web = web();

@@ -1,4 +1,4 @@
-//! Large bodies, and clients that take less than there is: every byte arrives, in order, the last ones too.
+//! Large bodies and slow clients: every byte arrives, in order.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,7 +9,7 @@ use crate::support::http2::{Raw, frame, preface};
 use crate::support::tls::{Authority, secure};
 use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
 
-/// A text of which no part is like another.
+/// Text without repetitions, so that reordering is detected.
 fn text(len: usize) -> String {
     let mut text: String = (0..len.div_ceil(8)).map(|number| format!("{number:07} ")).collect();
     text.truncate(len);
@@ -25,7 +25,7 @@ pub(crate) fn source() -> Backend {
     })
 }
 
-/// A connection as over a slow line: the proxy's socket is full most of the time.
+/// A slow connection: the proxy's socket buffer is full most of the time.
 pub(crate) fn narrow(address: SocketAddr) -> TcpStream {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
@@ -35,7 +35,7 @@ pub(crate) fn narrow(address: SocketAddr) -> TcpStream {
     socket.into()
 }
 
-/// Several clients at once ask a [`source`] for answers that end at all sorts of places in the buffers on their way.
+/// Several concurrent clients request responses from a [`source`] that end at many different buffer offsets.
 pub(crate) fn all_arrives<S: Read + Write>(connect: impl Fn() -> Client<S>) {
     let asking = |len: usize| {
         let mut client = connect();
@@ -48,15 +48,15 @@ pub(crate) fn all_arrives<S: Read + Write>(connect: impl Fn() -> Client<S>) {
 }
 
 #[test]
-fn a_slow_client_gets_its_whole_answer() {
+fn a_slow_client_gets_its_whole_response() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     all_arrives(|| Client::over(narrow(running.address())));
 }
 
-/// Closing with bytes unread would reset the connection, and take back what the kernel has not sent yet.
+/// Closing with unread bytes would reset the connection and discard what the kernel has not sent yet.
 #[test]
-fn a_slow_client_gets_the_whole_answer_to_its_last_request_also_if_more_came_with_it() {
+fn a_slow_client_gets_the_whole_response_to_its_last_request_also_if_more_came_with_it() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     for more in [0, 2, 40_000] {
@@ -71,7 +71,7 @@ fn a_slow_client_gets_the_whole_answer_to_its_last_request_also_if_more_came_wit
 }
 
 #[test]
-fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_answer() {
+fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_response() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = Client::over(narrow(running.address()));
@@ -82,9 +82,9 @@ fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_answer() {
     assert!(client.answer().body == text(16_000));
 }
 
-/// TLS takes records for which the socket has no room, and holds them until it is asked again.
+/// rustls buffers records that do not fit the socket, and sends them only when flushed again.
 #[test]
-fn a_slow_client_gets_its_whole_answer_over_tls() {
+fn a_slow_client_gets_its_whole_response_over_tls() {
     let (backend, authority) = (source(), Authority::new());
     let gateway =
         Gateway::new().listener("a.test", authority.https(&["a.test"]), Rules::new().to("/", "web"));
@@ -109,7 +109,7 @@ fn the_request_after_a_large_body_begins_where_that_ends() {
     assert_eq!([client.answer().body, client.answer().body], ["true", "GET /next HTTP/1.1"]);
 }
 
-/// Not left open with the rest of its answer unsent, which is what a complete answer's connection would be.
+/// The connection must be closed, not treated as idle with part of its response unsent.
 #[test]
 fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
     let backend = source();
@@ -142,7 +142,7 @@ fn asking_for_20_000() -> Vec<u8> {
 
 /// An empty DATA frame needs no window (RFC 9113 §6.9.1).
 #[test]
-fn an_answer_that_fills_the_window_exactly_ends() {
+fn a_response_that_fills_the_window_exactly_ends() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = Raw::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
@@ -152,7 +152,7 @@ fn an_answer_that_fills_the_window_exactly_ends() {
 
 /// A WINDOW_UPDATE that meets a closed socket resets the connection, and what was still to be sent is lost.
 #[test]
-fn an_http2_connection_that_ends_lets_its_client_read_on() {
+fn a_closing_http2_connection_lets_its_client_finish_reading() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     let mut stream = narrow(running.address());

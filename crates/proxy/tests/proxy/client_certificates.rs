@@ -1,5 +1,5 @@
-//! Client certificates: whom a guarded listener lets in, what backends are told, and what becomes of those who would
-//! get in no more.
+//! mTLS: which client certificates are accepted, what backends learn about them, and what happens when a CA is
+//! removed.
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::support::http2::{GET, frame, goaway, preface};
 use crate::support::tls::{Authority, TlsClient, connect};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
 
-/// HTTPS for `a.test` that lets in whom these authorities vouch for.
+/// An HTTPS listener for `a.test` that accepts client certificates from these CAs.
 fn guarded(server: &Arc<Certificate>, mode: ClientMode, by: &[&Authority]) -> ListenerProtocol {
     let set = CaSet::new(by.iter().map(|authority| authority.bundle()).collect()).unwrap();
     let clients = Some(Arc::new(ClientValidation { mode, authorities: Arc::new(set) }));
@@ -41,7 +41,7 @@ fn client(running: &Running, server: &Authority, own: Option<&Certificate>) -> s
     connect(running.address(), "a.test", server.client_showing(&["http/1.1"], own))
 }
 
-/// The answer's status; nothing if the connection breaks, which with TLS 1.3 it does only after the handshake.
+/// The response status, or `None` if the connection breaks. With TLS 1.3 it breaks only after the handshake.
 fn status(client: std::io::Result<TlsClient>) -> Option<u16> {
     let mut client = client.ok()?;
     client.stream.write_all(b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n").ok()?;
@@ -51,7 +51,7 @@ fn status(client: std::io::Result<TlsClient>) -> Option<u16> {
 }
 
 #[test]
-fn only_certificates_of_the_authorities_get_in() {
+fn only_certificates_from_the_trusted_cas_are_accepted() {
     let backend = Backend::named("web");
     let (server, one, two, other) = (Authority::new(), Authority::new(), Authority::new(), Authority::new());
     let certificate = server.server(&["a.test"]);
@@ -67,7 +67,7 @@ fn only_certificates_of_the_authorities_get_in() {
 }
 
 #[test]
-fn insecure_fallback_lets_everybody_in_and_vouches_for_the_valid_alone() {
+fn insecure_fallback_accepts_all_clients_and_forwards_only_valid_certificates() {
     let backend = Backend::named("web");
     let (server, one, other) = (Authority::new(), Authority::new(), Authority::new());
     let certificate = server.server(&["a.test"]);
@@ -83,7 +83,7 @@ fn insecure_fallback_lets_everybody_in_and_vouches_for_the_valid_alone() {
 
 /// docs/reference/semantics.md §10: the field is ours; a client's own is believed only of trusted addresses.
 #[test]
-fn backends_are_told_who_the_client_is() {
+fn backends_receive_the_client_identity() {
     let backend = Backend::named("web");
     let authority = Authority::new();
     let own = authority.client_certificate("client one");
@@ -107,9 +107,9 @@ fn backends_are_told_who_the_client_is() {
     }
 }
 
-/// A ticket that passed from an open listener to a guarded one would pass its guard.
+/// Resuming such a session would bypass client certificate validation.
 #[test]
-fn a_ticket_of_an_open_listener_is_worth_nothing_at_a_guarded_one() {
+fn a_ticket_from_an_open_listener_does_not_resume_on_an_mtls_listener() {
     let backend = Backend::named("web");
     let authority = Authority::new();
     let certificate = authority.server(&["a.test", "b.test"]);
@@ -129,9 +129,9 @@ fn a_ticket_of_an_open_listener_is_worth_nothing_at_a_guarded_one() {
     assert_eq!(status(connect(running.address(), "a.test", config.clone())), None);
 }
 
-/// The same listener under other authorities: what a session showed once is not enough.
+/// After the CAs change, a certificate that was validated earlier is not trusted through resumption.
 #[test]
-fn a_session_does_not_outlive_the_authority_that_admitted_it() {
+fn a_session_does_not_outlive_its_ca() {
     let backend = Backend::named("web");
     let (authority, other) = (Authority::new(), Authority::new());
     let certificate = authority.server(&["a.test"]);
@@ -153,9 +153,9 @@ fn a_session_does_not_outlive_the_authority_that_admitted_it() {
     assert_eq!(status(connect(running.address(), "a.test", config.clone())), None);
 }
 
-/// An idle connection ends, one with a request after its answer, and both without a word too many.
+/// An idle connection closes at once, and a busy one after its response.
 #[test]
-fn a_removed_authority_ends_the_connections_that_it_admitted() {
+fn removing_a_ca_closes_the_connections_that_it_validated() {
     let (go, gone) = std::sync::mpsc::channel();
     let gone = std::sync::Mutex::new(gone);
     let backend = Backend::scripted(move |connection| {
@@ -192,9 +192,9 @@ fn a_removed_authority_ends_the_connections_that_it_admitted() {
     assert_eq!((answer.status, answer.header("connection")), (200, None));
 }
 
-/// What does not end by itself is cut in the end.
+/// Connections that do not close by themselves are closed after a timeout.
 #[test]
-fn what_an_authority_admitted_ends_at_last() {
+fn connections_of_a_removed_ca_are_closed_after_a_timeout() {
     let backend = Backend::silent();
     let (authority, other) = (Authority::new(), Authority::new());
     let certificate = authority.server(&["a.test"]);
@@ -211,9 +211,9 @@ fn what_an_authority_admitted_ends_at_last() {
     assert_eq!(rest, b"");
 }
 
-/// RFC 9110 §15.5.20: a client that connected when nobody was asked for a certificate is sent to connect anew.
+/// RFC 9110 §15.5.20: a client that connected before mTLS was required gets 421, so that it reconnects.
 #[test]
-fn a_connection_from_before_the_demand_is_misdirected() {
+fn a_connection_from_before_mtls_gets_421() {
     let backend = Backend::named("web");
     let authority = Authority::new();
     let certificate = authority.server(&["a.test"]);
@@ -227,9 +227,9 @@ fn a_connection_from_before_the_demand_is_misdirected() {
     assert_eq!(before.get("a.test", "/").status, 200);
 }
 
-/// RFC 9113 §6.8: HTTP/2 is told with GOAWAY, and its streams end.
+/// RFC 9113 §6.8: an HTTP/2 client gets GOAWAY, and its open streams finish.
 #[test]
-fn http2_is_told_to_go() {
+fn http2_gets_goaway() {
     let (backend, go) = Backend::late();
     let (authority, other) = (Authority::new(), Authority::new());
     let certificate = authority.server(&["a.test"]);

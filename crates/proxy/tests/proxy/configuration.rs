@@ -1,4 +1,4 @@
-//! Changes of configuration, ports, draining and what operators see.
+//! Configuration changes, ports, draining, and the admin and log output.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -57,9 +57,9 @@ fn a_tunnel_notices_no_change() {
     assert_eq!(client.exactly(2), "ok");
 }
 
-/// The listening socket closes only when its port goes, and what the kernel has accepted is served.
+/// A listening socket closes only when its port is removed, and connections in its accept queue are still served.
 #[test]
-fn a_port_that_goes_is_closed_and_comes_back() {
+fn a_removed_port_is_closed_and_can_be_added_again() {
     let backend = Backend::named("web");
     let gateway = Gateway::to(backend.address);
     let mut running = Running::start(&gateway);
@@ -113,7 +113,7 @@ fn ready_after_the_first_configuration_and_not_while_draining() {
     assert!(TcpStream::connect(running.address()).is_err(), "nothing is accepted any more");
 }
 
-/// While load balancers notice, clients that they still send are served as before.
+/// Clients are served as before until load balancers have noticed the drain.
 #[test]
 fn accepting_goes_on_for_the_drain_delay() {
     let backend = Backend::named("web");
@@ -135,7 +135,7 @@ fn accepting_goes_on_for_the_drain_delay() {
 }
 
 #[test]
-fn a_request_under_way_ends_in_peace_and_takes_its_connection_along() {
+fn an_in_flight_request_completes_and_then_its_connection_closes() {
     let (server, go) = Backend::late();
     let running = Running::start(&Gateway::to(server.address));
     let mut client = running.client();
@@ -153,7 +153,7 @@ fn a_request_under_way_ends_in_peace_and_takes_its_connection_along() {
 }
 
 #[test]
-fn what_does_not_end_in_time_is_cut() {
+fn requests_are_aborted_after_the_drain_timeout() {
     let server = Backend::silent();
     let running = Running::start(&Gateway::to(server.address));
     let mut client = running.client();

@@ -1,4 +1,4 @@
-//! CORS: preflight requests are answered by the proxy, and answers say which origins may see them.
+//! CORS: the proxy responds to preflight requests and adds CORS headers to responses.
 
 use portcullis_model::{
     Cors, Filter, HeaderMatch, HeaderModifier, HeaderName, Listed, OriginPattern, Origins, ValueMatch,
@@ -47,7 +47,7 @@ fn told(answer: &Answer) -> Vec<(&str, &str)> {
     told.map(|(name, value)| (name.as_str(), value.as_str())).collect()
 }
 
-/// HTTPCORSFilter: the lists are told as they are written, to origins that are allowed.
+/// HTTPCORSFilter: allowed origins receive the lists as configured.
 #[test]
 fn a_preflight_request_is_answered_with_what_the_filter_lists() {
     let (backend, running) = served(Cors {
@@ -78,9 +78,9 @@ fn a_preflight_request_is_answered_with_what_the_filter_lists() {
     assert!(backend.no_more_heads());
 }
 
-/// HTTPCORSFilter.allowOrigins: an answer without the fields makes the request fail on the client's side.
+/// HTTPCORSFilter.allowOrigins: a response without the fields makes the request fail on the client's side.
 #[test]
-fn an_origin_that_is_not_allowed_is_told_nothing() {
+fn a_disallowed_origin_gets_no_cors_headers() {
     let (backend, running) = served(cors());
     for origin in ["https://foo.test", "http://www.foo.test", "null", "https://www.foo.test\r\nOrigin: x"] {
         let answer =
@@ -90,7 +90,7 @@ fn an_origin_that_is_not_allowed_is_told_nothing() {
     assert!(backend.no_more_heads());
 }
 
-/// HTTPCORSFilter: with credentials no field is `*`; what is asked for is told, and nothing where nothing is.
+/// HTTPCORSFilter: with credentials no header is `*`. The requested value is echoed, or the header is omitted.
 #[test]
 fn with_credentials_what_is_asked_for_is_echoed() {
     let everything = |credentials| Cors {
@@ -125,9 +125,9 @@ fn with_credentials_what_is_asked_for_is_echoed() {
     assert_eq!(told(&preflight(&running, &format!("{asked}{headers}"))), without);
 }
 
-/// The gateway decides: what a backend says of origins does not get past the filter, and its Vary stays.
+/// The filter replaces the backend's CORS headers, and keeps its Vary.
 #[test]
-fn an_actual_answer_has_the_filters_fields_and_not_the_backends() {
+fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
     let backend = Backend::scripted(|connection| {
         while connection.request().is_some() {
             connection.write(
@@ -161,7 +161,7 @@ fn an_error_of_the_proxy_has_the_fields_too() {
     assert_eq!(answer.header("access-control-allow-origin"), Some("https://www.foo.test"));
 }
 
-/// The rule that answers is that of the request to come, even if no rule takes OPTIONS.
+/// The rule that would match the actual request responds, even if no rule matches OPTIONS.
 #[test]
 fn a_preflight_request_is_answered_by_the_rule_that_it_announces() {
     let backend = Backend::named("web");

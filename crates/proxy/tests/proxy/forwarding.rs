@@ -1,4 +1,4 @@
-//! Forwarding over HTTP/1.1: bodies, connections and what comes between.
+//! Forwarding over HTTP/1.1: bodies, connection reuse and upgrades.
 
 use portcullis_model::{
     EndpointAddress, Filter, HeaderModifier, HeaderName, HeaderValue, Hostname, PathRewrite, Redirect,
@@ -103,7 +103,7 @@ fn trailers_pass_both_ways() {
 }
 
 #[test]
-fn answers_without_a_body_keep_the_connection_in_step() {
+fn responses_without_a_body_keep_the_connection_in_step() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.write(match head.split(' ').next().unwrap() {
@@ -129,7 +129,7 @@ fn answers_without_a_body_keep_the_connection_in_step() {
 
 /// RFC 9110 §10.1.1: the expectation goes to the backend, whose 100 comes back before the body is sent.
 #[test]
-fn an_expectation_of_100_is_the_backends_to_meet() {
+fn expect_100_continue_is_forwarded_to_the_backend() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
         assert_eq!(fields(&head, "expect"), ["100-continue"]);
@@ -215,8 +215,8 @@ fn an_upgrade_is_a_tunnel_only_after_101() {
     assert_eq!(client.rest(), "");
 }
 
-/// Until a backend has said 101 nothing is a tunnel: what a client sends behind its upgrade is the next request, which
-/// rules take or do not, and never bytes that a backend gets as they are.
+/// There is no tunnel before the backend's 101. Bytes after an upgrade request are parsed and routed as the next
+/// request, never relayed raw.
 #[test]
 fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
     let backend = Backend::scripted(|connection| {
@@ -253,7 +253,7 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
 }
 
 #[test]
-fn a_client_that_ends_its_half_still_gets_its_answer() {
+fn a_half_closed_client_still_gets_its_response() {
     let backend = Backend::named("web");
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
@@ -277,7 +277,7 @@ fn http_1_0_clients_get_no_chunks() {
 }
 
 #[test]
-fn an_answer_that_ends_with_its_connection_is_chunked_for_http_1_1() {
+fn a_response_that_ends_with_its_connection_is_chunked_for_http_1_1() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\n\r\nuntil the end");
@@ -289,9 +289,9 @@ fn an_answer_that_ends_with_its_connection_is_chunked_for_http_1_1() {
     assert_eq!(backend.connections(), 2);
 }
 
-/// An answer that is cut off must not look whole.
+/// A truncated response must not look complete.
 #[test]
-fn an_answer_that_is_cut_off_is_seen_to_be() {
+fn a_truncated_response_is_detectable() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhe");
@@ -303,9 +303,9 @@ fn an_answer_that_is_cut_off_is_seen_to_be() {
     assert!(!all.ends_with("0\r\n\r\n"), "{all:?}");
 }
 
-/// A bodiless idempotent request is sent once more when a reused connection closes without a byte of an answer.
+/// A bodiless idempotent request is sent once more when a reused connection closes without a byte of a response.
 #[test]
-fn a_reused_connection_that_closes_is_not_the_clients_matter() {
+fn a_request_on_a_stale_pooled_connection_is_replayed() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.answer("first");
@@ -373,7 +373,7 @@ fn weights_are_exact() {
 }
 
 #[test]
-fn endpoints_take_turns() {
+fn endpoints_are_used_round_robin() {
     let (one, two) = (Backend::named("one"), Backend::named("two"));
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
     let running = Running::start(&gateway.backend("web", &[one.address, two.address]));
@@ -441,7 +441,7 @@ fn filters_change_request_and_answer() {
 }
 
 #[test]
-fn redirects_are_answered_here() {
+fn redirects_are_local_responses() {
     use portcullis_model::Action;
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
@@ -453,7 +453,8 @@ fn redirects_are_answered_here() {
     assert_eq!(client.get("a.test", "/").status, 301);
 }
 
-/// `https:///a.test` is not taken for a path by every client: whoever names no host is sent nowhere.
+/// Some clients would read `https:///a.test` as a host, so a request without a host is never redirected to such a
+/// URL.
 #[test]
 fn a_request_without_a_host_is_redirected_to_a_host_or_refused() {
     use portcullis_model::Action;
@@ -480,7 +481,7 @@ fn the_canonical_path_is_forwarded() {
     assert!(backend.head().starts_with("GET /b/%2F//c?d=%2f.. HTTP/1.1\r\n"));
 }
 
-/// The admin endpoint tells more than a client may know.
+/// The admin endpoint exposes data that clients must not see.
 #[test]
 fn no_backend_is_the_admin_address() {
     let mut running = Running::start(&Gateway::to(nobody()));

@@ -1,4 +1,4 @@
-//! gRPC calls: which rule takes them, what they carry, and in which words they are refused.
+//! gRPC: routing, metadata, trailers and error statuses.
 
 use std::time::Duration;
 
@@ -84,9 +84,9 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
     });
 }
 
-/// A trailers-only answer is one head that ends the stream, and stays so.
+/// A trailers-only response is one head that ends the stream, and stays so.
 #[test]
-fn trailers_only_answers_pass_unchanged() {
+fn trailers_only_responses_pass_unchanged() {
     let backend = Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
         let answer = Response::builder().header("content-type", "application/grpc");
         let answer =
@@ -107,8 +107,7 @@ fn trailers_only_answers_pass_unchanged() {
     });
 }
 
-/// A stream that fails after messages says so in its trailers, which pass as they are, to calls over HTTP/1.1 backends'
-/// words too: `grpc-status-details-bin` and whatever else there is.
+/// The trailers of a stream that fails after some messages pass unchanged, including `grpc-status-details-bin`.
 #[test]
 fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
     const MESSAGES: [&[u8]; 2] = [b"\0\0\0\0\x01a", b"\0\0\0\0\x01b"];
@@ -162,9 +161,9 @@ fn calls_fall_back_to_http_routes_and_requests_see_these_alone() {
     });
 }
 
-/// What others are told by a status of HTTP is a gRPC status in a trailers-only answer, whatever route is at fault.
+/// Local errors are sent to gRPC clients as trailers-only responses with a gRPC status, for either route kind.
 #[test]
-fn the_gateways_own_answers_to_calls_have_a_grpc_status() {
+fn local_errors_have_a_grpc_status() {
     let fail = |status| {
         let reason = FailureReason::BackendInvalid;
         Action::Fail(Failure { status, reason, message: "".into() })
@@ -216,7 +215,7 @@ fn the_gateways_own_answers_to_calls_have_a_grpc_status() {
     assert_eq!((answer.status, answer.header("grpc-status")), (500, None));
 }
 
-/// A stream may be silent for as long as its users like, where a body that owes bytes may not.
+/// A gRPC stream may be idle indefinitely, unlike a body with outstanding bytes.
 #[test]
 fn a_silent_stream_lives_on() {
     let backend = echo();
@@ -233,7 +232,7 @@ fn a_silent_stream_lives_on() {
     });
 }
 
-/// A client that is gone without a word is found out by a ping, though its stream may be silent.
+/// A keepalive ping detects a dead client, even on an idle stream.
 #[test]
 fn a_client_that_died_silently_is_found_by_a_ping() {
     use crate::support::http2::{Raw, frame};
@@ -257,7 +256,7 @@ fn a_client_that_died_silently_is_found_by_a_ping() {
     assert_eq!(ended.recv_timeout(crate::support::PATIENCE).unwrap(), h2::Reason::CANCEL);
 }
 
-/// What an endpoint does not take waits in windows, and nowhere else.
+/// Data that an endpoint does not read is bounded by the flow-control windows.
 #[test]
 fn a_stream_that_nobody_reads_holds_no_more_than_its_windows() {
     let backend = Http2Backend::handling(&Builder::new(), |asked: Asked| async move {

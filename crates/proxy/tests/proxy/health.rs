@@ -1,5 +1,4 @@
-//! Endpoints that fail are shut out, those that are ending or far away get nothing new, and those that are new get more
-//! and more.
+//! Outlier detection, terminating endpoints, zone preference and slow start.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use crate::support::backend::nobody;
 use crate::support::model::tcp_route;
 use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, admin};
 
-/// A backend that answers with its name, or hangs up on every request while it is told to.
+/// A backend that responds with its name, or closes the connection on every request while a flag is set.
 fn moody(name: &'static str) -> (Backend, Arc<AtomicBool>) {
     let hangs_up = Arc::new(AtomicBool::new(false));
     let told = Arc::clone(&hangs_up);
@@ -37,13 +36,13 @@ fn gateway(addresses: &[SocketAddr]) -> Gateway {
     Gateway::new().http("", Rules::new().to("/", "web")).backend("web", addresses)
 }
 
-/// A proxy whose endpoints are judged by a clock that stands still.
+/// A proxy whose outlier detection uses a manual clock.
 fn start(gateway: &Gateway) -> (Running, Clock) {
     let clock = Clock::manual();
     (Running::with(gateway, ProxyOptions { clock: clock.clone(), ..Running::options() }), clock)
 }
 
-/// The statuses and bodies of so many answers.
+/// The statuses and bodies of `count` responses.
 fn answers(running: &Running, path: &str, count: usize) -> Vec<(u16, String)> {
     let answer = |_| {
         let answer = running.client().get("a", path);
@@ -71,10 +70,10 @@ fn instance(address: SocketAddr, state: EndpointState) -> Endpoint {
     Endpoint { state, ..Endpoint::ready(EndpointAddress::Socket(address)) }
 }
 
-/// The fifth failure in a row shuts an endpoint out for 30 s; then it is on trial, and one failure shuts it out for
-/// twice the time. When it answers again it gets its share little by little.
+/// Five consecutive failures eject an endpoint for 30 s. It is then half-open: one more failure ejects it for twice
+/// as long. Once it recovers, slow start raises its share gradually.
 #[test]
-fn an_endpoint_that_fails_again_and_again_is_shut_out_for_longer_each_time() {
+fn an_endpoint_that_fails_again_and_again_is_ejected_for_longer_each_time() {
     let (good, (bad, hangs_up)) = (Backend::named("good"), moody("bad"));
     hangs_up.store(true, Ordering::SeqCst);
     let (running, clock) = start(&gateway(&[good.address, bad.address]));
@@ -101,7 +100,7 @@ fn an_endpoint_that_fails_again_and_again_is_shut_out_for_longer_each_time() {
     assert_eq!(named(&running, "bad", 200), 100);
 }
 
-/// At most half of the endpoints are shut out, and a single one never is.
+/// At most half of the endpoints are ejected, and a single one never is.
 #[test]
 fn some_endpoints_stay_however_they_fail() {
     let (good, bad) = (Backend::named("good"), [broken(), broken()]);
@@ -117,9 +116,9 @@ fn some_endpoints_stay_however_they_fail() {
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(0));
 }
 
-/// Where more than half are shut out because others went, all are used.
+/// Where more than half are ejected because others went, all are used.
 #[test]
-fn nobody_is_shut_out_when_too_few_are_left() {
+fn no_endpoint_is_ejected_when_too_few_are_left() {
     let good = [Backend::named("good"), Backend::named("good")];
     let bad = [moody("back"), moody("back")];
     let all = [good[0].address, good[1].address, bad[0].0.address, bad[1].0.address];
@@ -133,7 +132,7 @@ fn nobody_is_shut_out_when_too_few_are_left() {
     assert_eq!(named(&running, "back", 20), 20);
 }
 
-/// What is known of an endpoint is known to all rules, and outlives changes that leave it where it is.
+/// An endpoint's health is shared by all rules, and survives configuration changes that keep the endpoint.
 #[test]
 fn rules_share_what_is_known_of_an_endpoint() {
     let (good, bad) = (Backend::named("good"), broken());
@@ -151,9 +150,9 @@ fn rules_share_what_is_known_of_an_endpoint() {
     assert!(failures(&running, "/a", 100) > 0, "one that went and came is another");
 }
 
-/// What an endpoint says is its answer, and what takes too long may be the work; one answer ends the row of failures.
+/// Error statuses and timeouts are not connection failures, and one response resets the failure count.
 #[test]
-fn answers_and_slowness_shut_nobody_out() {
+fn error_statuses_and_timeouts_eject_no_endpoint() {
     let backend = || {
         Backend::scripted(|connection| {
             while let Some(head) = connection.request() {
@@ -187,7 +186,7 @@ fn answers_and_slowness_shut_nobody_out() {
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(0));
 }
 
-/// A connection that nobody takes is a failure of the endpoint, though another one answers the request.
+/// A refused connection counts against the endpoint, even though another endpoint serves the request.
 #[test]
 fn an_endpoint_at_which_nobody_listens_is_not_tried_for_long() {
     let good = Backend::named("good");
@@ -202,9 +201,9 @@ fn an_endpoint_at_which_nobody_listens_is_not_tried_for_long() {
     assert_eq!(metric(&running, "portcullis_upstream_connect_failures_total"), Some(5));
 }
 
-/// A failed connect is followed by a try of another endpoint, be it one that is shut out: that is better than an error.
+/// After a failed connect even an ejected endpoint is tried, which is better than an error.
 #[test]
-fn one_that_is_shut_out_is_the_last_resort() {
+fn one_that_is_ejected_is_the_last_resort() {
     let (good, (back, hangs_up)) = (Backend::named("good"), moody("back"));
     hangs_up.store(true, Ordering::SeqCst);
     let (mut running, _) = start(&gateway(&[good.address, back.address]));
@@ -229,8 +228,8 @@ fn a_new_endpoint_has_a_slow_start() {
     assert_eq!(named(&running, "new", 20), 10);
 }
 
-/// A backend that answers at once but for `/late`, echoes what upgraded connections say, and tells when a connection
-/// that waited for a request has ended.
+/// A backend that responds at once except to `/late`, echoes on upgraded connections, and reports when an idle
+/// connection closes.
 fn ending() -> (Backend, Receiver<()>, std::sync::mpsc::Sender<()>) {
     let (ended, ends) = channel();
     let (go, gone) = channel();
@@ -255,9 +254,9 @@ fn ending() -> (Backend, Receiver<()>, std::sync::mpsc::Sender<()>) {
     (backend, ends, go)
 }
 
-/// EndpointConditions `terminating`: nothing new, connections that wait are closed, and what runs goes on.
+/// EndpointConditions `terminating`: no new requests, idle connections are closed, and in-flight requests finish.
 #[test]
-fn an_endpoint_that_is_ending_loses_new_requests_at_once_and_keeps_what_runs() {
+fn a_terminating_endpoint_gets_no_new_requests_and_finishes_in_flight_ones() {
     let (old, ends, go) = ending();
     let new = Backend::named("new");
     let (mut running, _) = start(&gateway(&[old.address]));
@@ -279,7 +278,7 @@ fn an_endpoint_that_is_ending_loses_new_requests_at_once_and_keeps_what_runs() {
     assert_eq!(late.answer().body, "late");
     websocket.send("ping");
     assert_eq!(websocket.exactly(4), "PING");
-    // While none is ready, those that are ending are used.
+    // While no endpoint is ready, terminating ones are used.
     running.apply(
         &Gateway::new()
             .http("", Rules::new().to("/", "web"))
@@ -327,7 +326,7 @@ fn endpoints_that_come_and_end_under_load_cost_no_request() {
     });
 }
 
-/// KEP-2433: endpoints that are meant for the proxy's zone take its requests, as far as it is known where it stands.
+/// KEP-2433: endpoints hinted for the proxy's zone are preferred, if the zone is known.
 #[test]
 fn endpoints_for_the_proxys_zone_are_preferred() {
     let backends = [Backend::named("a"), Backend::named("b")];

@@ -1,4 +1,4 @@
-//! Host: what backends and mirrors are told, which is what clients said unless a filter says otherwise.
+//! The Host that backends and mirrors receive: the client's, unless a filter changes it.
 
 use std::sync::mpsc::Receiver;
 
@@ -28,7 +28,7 @@ fn http2_backend() -> (Http2Backend, Receiver<String>) {
     (backend, told)
 }
 
-/// What each backend of both versions, and each mirror, is told by a client of either version that asks for `host`.
+/// The Host that each backend and mirror receives when a client of either HTTP version requests `host`.
 fn told(host: &str, filters: &[Filter]) -> Vec<String> {
     let (web, copy) = (Backend::named("web"), Backend::named("copy"));
     let (web2, webs2) = http2_backend();

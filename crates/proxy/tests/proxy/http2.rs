@@ -109,7 +109,7 @@ fn a_large_body_goes_both_ways_under_flow_control() {
 }
 
 #[test]
-fn answers_without_a_body_end_with_their_head() {
+fn responses_without_a_body_end_with_their_head() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.write(match head.split(' ').next().unwrap() {
@@ -152,7 +152,7 @@ fn an_authority_unequal_to_host_is_400() {
 
 /// RFC 9113 §8.3.1: what was HTTP/1 before may have Host in place of `:authority`.
 #[test]
-fn host_stands_for_an_absent_authority() {
+fn host_is_used_when_authority_is_absent() {
     let backend = Backend::named("web");
     let running = Running::start(&Gateway::to(backend.address));
     let mut bytes = preface();
@@ -213,7 +213,7 @@ fn early_hints_are_relayed() {
 }
 
 #[test]
-fn an_answer_that_is_cut_off_is_reset() {
+fn a_response_that_is_cut_off_is_reset() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
@@ -227,7 +227,7 @@ fn an_answer_that_is_cut_off_is_reset() {
 }
 
 #[test]
-fn draining_says_goaway_and_lets_streams_end() {
+fn draining_sends_goaway_and_lets_streams_finish() {
     let (server, go) = Backend::late();
     let running = Running::start(&Gateway::to(server.address));
     std::thread::scope(|scope| {
@@ -263,8 +263,8 @@ fn rapid_reset_ends_the_connection() {
     assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
 }
 
-/// A reset ends what was begun for its stream, a connect too: else a client has any number of them at once, whatever
-/// the limit of its streams.
+/// A reset cancels the stream's work, including a pending connect. Otherwise a client could exceed its stream
+/// limit.
 #[test]
 fn a_reset_while_connecting_counts_at_once() {
     let (_full, address) = full_backlog();
@@ -305,7 +305,7 @@ fn a_continuation_flood_ends_the_connection() {
     assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
 }
 
-/// A head's time is that of a request's head, in every version: not that of a connection without requests.
+/// An incomplete head is subject to the request head timeout, not the idle timeout, in every HTTP version.
 #[test]
 fn a_head_that_is_left_open_ends_the_connection() {
     for head in [
@@ -364,8 +364,8 @@ fn a_few_control_frames_do_no_harm() {
     assert!(heard.windows(3).any(|window| window == b"web"));
 }
 
-/// RFC 6455 §4.1: what switches protocols without having understood the handshake is no WebSocket server. The client of
-/// HTTP/2 cannot tell, for the key is the proxy's.
+/// RFC 6455 §4.1: a 101 without the right accept key is not from a WebSocket server. An HTTP/2 client cannot check
+/// this, because the proxy chose the key.
 #[test]
 fn a_101_that_does_not_answer_the_key_is_no_tunnel() {
     let backend = Backend::scripted(|connection| {
@@ -441,7 +441,7 @@ fn a_websocket_over_http2_is_an_upgrade_to_its_backend() {
 }
 
 #[test]
-fn what_is_no_websocket_is_no_tunnel() {
+fn only_websockets_become_tunnels() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.write(match head.split(' ').nth(1).unwrap() {

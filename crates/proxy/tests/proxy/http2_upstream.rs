@@ -1,4 +1,4 @@
-//! Backends that speak HTTP/2: connections that requests share, and what becomes of both sides' streams.
+//! HTTP/2 backends: connection sharing, resets and retries.
 
 use std::io::{Read, Write};
 use std::net::SocketAddr;
@@ -52,9 +52,9 @@ fn http1_clients_reach_it_over_one_connection() {
     assert_eq!((backend.connections(), backend.streams()), (1, 3));
 }
 
-/// An answer that ends with its head must not leave an HTTP/1 client waiting for the end of the connection.
+/// A response that ends with its head must not leave an HTTP/1 client waiting for the end of the connection.
 #[test]
-fn answers_without_a_body_have_an_end_for_http1_clients() {
+fn responses_without_a_body_have_an_end_for_http1_clients() {
     let backend = Http2Backend::handling(&default(), |mut asked: Asked| async move {
         let status = asked.request.uri().path()[1..].parse::<u16>().unwrap();
         let mut response = Response::builder().status(status);
@@ -77,9 +77,9 @@ fn answers_without_a_body_have_an_end_for_http1_clients() {
     }
 }
 
-/// The head of an answer meets one limit, whatever the version counts for each field.
+/// The head of a response meets one limit, whatever the version counts for each field.
 #[test]
-fn large_heads_of_answers_meet_the_same_limit_as_over_http1() {
+fn large_heads_of_responses_meet_the_same_limit_as_over_http1() {
     /// Fields that take so many KiB as lines.
     fn lines(fields: usize, kib: usize) -> impl Iterator<Item = (String, String)> {
         (0..fields).map(move |number| (format!("x-{number:03}"), "x".repeat((kib << 10) / fields - 9)))
@@ -122,8 +122,7 @@ fn large_heads_of_answers_meet_the_same_limit_as_over_http1() {
     }
 }
 
-/// A backend of HTTP/2 that takes a request, with its body, and then breaks the protocol; and how often it was connected
-/// to.
+/// An HTTP/2 backend that reads a request and then violates the protocol, and its connection count.
 fn breaking() -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let address = listener.local_addr().unwrap();
@@ -171,7 +170,7 @@ fn a_post_is_not_sent_again_when_its_connection_breaks() {
 }
 
 #[test]
-fn bodies_trailers_and_interim_answers_pass() {
+fn bodies_trailers_and_interim_responses_pass() {
     let backend = Http2Backend::handling(&default(), |mut asked: Asked| async move {
         assert_eq!(asked.request.headers()["te"], "trailers");
         let early = Response::builder().status(103).header("link", "</x>").body(()).unwrap();
@@ -289,9 +288,9 @@ fn streams_are_balanced_over_endpoints() {
     assert_eq!(backends.each_ref().map(Http2Backend::connections), [1, 1, 1]);
 }
 
-/// RFC 9113 §8.7: a stream refused unprocessed is sent anew, with its body.
+/// RFC 9113 §8.7: a stream refused unprocessed is sent again, with its body.
 #[test]
-fn a_refused_stream_is_sent_anew_with_its_body() {
+fn a_refused_stream_is_sent_again_with_its_body() {
     let backend = Http2Backend::handling(&default(), |mut asked: Asked| async move {
         let body = asked.body().await;
         match asked.stream {
@@ -323,7 +322,7 @@ fn a_stream_refused_twice_is_503() {
 
 /// A stream that was begun and reset may have been processed.
 #[test]
-fn a_stream_reset_otherwise_is_502_and_not_sent_anew() {
+fn a_stream_reset_otherwise_is_502_and_not_sent_again() {
     let backend = Http2Backend::handling(&default(), |mut asked: Asked| async move {
         asked.respond.send_reset(Reason::INTERNAL_ERROR);
     });
@@ -332,7 +331,7 @@ fn a_stream_reset_otherwise_is_502_and_not_sent_anew() {
     assert_eq!(backend.streams(), 1);
 }
 
-/// A connection that the endpoint leaves ends with its streams, and no request is lost meanwhile.
+/// After a GOAWAY the connection closes when its streams finish, and no request is lost.
 #[test]
 fn requests_beyond_a_goaway_take_another_connection() {
     let backend = Http2Backend::serving(&default(), None, |mut connection, number, streams| async move {
@@ -407,7 +406,7 @@ fn requests_that_come_at_once_share_the_connection_that_the_first_opens() {
 }
 
 #[test]
-fn nobody_there_is_503_for_all_who_wait() {
+fn a_refused_connection_is_503_for_all_waiting_requests() {
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
     let running = Running::start(&gateway.backend("web-h2c", &[crate::support::backend::nobody()]));
     run(async {
@@ -433,7 +432,7 @@ fn an_endpoint_that_speaks_something_else_is_502() {
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status, 502);
 }
 
-/// A dead endpoint says nothing: the answer that it owes ends when it does not answer a ping either.
+/// A pending response fails when the endpoint does not respond to a keepalive ping.
 #[test]
 fn an_endpoint_that_died_silently_is_found_by_a_ping() {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();

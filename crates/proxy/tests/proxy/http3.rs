@@ -1,6 +1,6 @@
 //! HTTP/3 from clients.
 
-mod entrance;
+mod handshakes;
 mod load;
 mod migration;
 mod observed;
@@ -86,7 +86,7 @@ fn trailers_pass_both_ways() {
 }
 
 #[test]
-fn answers_without_a_body_end_with_their_head() {
+fn responses_without_a_body_end_with_their_head() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             let answer = match head.split(' ').next() {
@@ -153,7 +153,7 @@ fn a_request_means_what_it_means_over_the_other_versions() {
 }
 
 #[test]
-fn what_the_proxy_answers_itself_comes_too() {
+fn local_responses_are_sent() {
     let (backend, authority) = (Backend::silent(), Authority::new());
     let gateway = Gateway::new()
         .listener(
@@ -192,9 +192,9 @@ fn trailers_of_calls_pass() {
     assert_eq!(answer.trailers.unwrap()["grpc-status"].to_str().unwrap(), "0");
 }
 
-/// RFC 7838 §3: answers over TCP say where HTTP/3 is, at the port that clients see.
+/// RFC 7838 §3: responses over TCP advertise HTTP/3 in Alt-Svc, with the port that clients see.
 #[test]
-fn answers_over_the_other_versions_say_where_http3_is() {
+fn responses_over_tcp_advertise_http3() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
     let listener = http3(authority.https(&["a.test"]));
     let gateway = Gateway::new()

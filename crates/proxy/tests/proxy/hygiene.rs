@@ -88,7 +88,7 @@ fn the_authority_of_an_absolute_target_replaces_host() {
 }
 
 #[test]
-fn hop_by_hop_fields_and_those_named_by_connection_stay_behind() {
+fn hop_by_hop_headers_are_removed() {
     let backend = Backend::scripted(|connection| {
         while connection.request().is_some() {
             connection.write(
@@ -123,7 +123,7 @@ fn a_head_over_the_limit_is_answered_with_431() {
     assert_eq!(answer.status, 200);
 }
 
-/// What a client says of itself is believed only if it is trusted.
+/// A client's forwarding headers are kept only if it is a trusted proxy.
 #[test]
 fn forwarded_fields_are_set_and_those_of_strangers_dropped() {
     let backend = Backend::named("web");
@@ -151,8 +151,8 @@ fn forwarded_fields_are_set_and_those_of_strangers_dropped() {
     assert_eq!(fields(&head, "x-forwarded-client-cert"), ["By=x"]);
 }
 
-/// To CGI and its heirs `X_Forwarded_For` and `X-Forwarded-For` are one variable. No proxy writes the former, so not
-/// even those that are trusted may pass it on.
+/// CGI maps `X_Forwarded_For` and `X-Forwarded-For` to one variable. No proxy writes the former, so it is dropped
+/// even from trusted proxies.
 #[test]
 fn underscores_for_hyphens_do_not_hide_a_forwarded_field() {
     let backend = Backend::named("web");
@@ -184,9 +184,9 @@ fn nothing_after_a_refused_request_is_served() {
     assert!(backend.no_more_heads());
 }
 
-/// A backend whose framing is in doubt could hand one client another's answer.
+/// A backend whose framing is in doubt could hand one client another's response.
 #[test]
-fn an_answer_that_cannot_be_framed_is_502() {
+fn a_response_that_cannot_be_framed_is_502() {
     for answer in [
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nabc",

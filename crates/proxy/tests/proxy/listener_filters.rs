@@ -1,4 +1,4 @@
-//! Filters of listeners (GEP-5224): before a rule is looked for, on every request, in the order of the list.
+//! Listener filters (GEP-5224): they run on every request, in list order, before route matching.
 
 use portcullis_model::{
     CallMatch, Cors, ExternalAuth, Failure, FailureReason, Filter, HeaderMatch, HeaderName, Listed,
@@ -12,7 +12,7 @@ use crate::support::model::{cluster_key, forward, prefix, requests};
 use crate::support::tls::{Authority, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
 
-/// A filter that asks the service with this name.
+/// An ExternalAuth filter for the service with this name.
 fn asking(service: &str) -> ExternalAuth {
     ExternalAuth { cluster: cluster_key(service, requests(service)), ..auth() }
 }
@@ -23,7 +23,7 @@ fn having(name: &str, value: &str) -> Match {
     Match { headers: vec![header], ..prefix("/") }
 }
 
-/// What is left of a request is matched: those with `x-tenant: gold` go to `gold`, others to `web`.
+/// Routes on the filtered request: `x-tenant: gold` goes to `gold`, everything else to `web`.
 fn by_tenant() -> Rules {
     Rules::new().to("/", "gold").matching(vec![having("x-tenant", "gold")]).to("/", "web")
 }
@@ -43,7 +43,7 @@ fn gateway(rules: Rules, filters: Vec<ExternalAuth>, backends: &[(&str, &Backend
 
 const AS_LEAD: &str = "GET /a/../b HTTP/1.1\r\nHost: a\r\nX-Tenant: lead\r\n\r\n";
 
-/// Rules are matched once, on what the filters leave: what the client said of itself chooses nothing.
+/// Rules are matched once, after the filters, so a client cannot choose a rule by sending the header itself.
 #[test]
 fn rules_see_what_the_filters_leave() {
     let (gold, web) = (telling(), telling());
@@ -60,9 +60,9 @@ fn rules_see_what_the_filters_leave() {
     }
 }
 
-/// A client is not believed under a name that is the service's to say, even where that says nothing.
+/// A client's header is removed if the service may set it, even when the service does not.
 #[test]
-fn nobody_claims_what_is_the_services_to_say() {
+fn a_client_cannot_spoof_the_services_headers() {
     let (gold, web, silent) =
         (telling(), telling(), answering("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
     let listed = ExternalAuth { protocol: by_http("", &["x-tenant"]), ..asking("auth") };
@@ -72,7 +72,7 @@ fn nobody_claims_what_is_the_services_to_say() {
     assert!(fields(&web.head(), "x-tenant").is_empty() && gold.no_more_heads());
 }
 
-/// The order of the list is that of the filters: each sees what those before it leave, and the last word counts.
+/// Each filter sees the changes of the previous ones, and the last change wins.
 #[test]
 fn filters_run_in_the_order_of_the_list() {
     let (gold, web) = (telling(), telling());
@@ -93,9 +93,9 @@ fn filters_run_in_the_order_of_the_list() {
     }
 }
 
-/// A filter that answers ends the request: no other is run, no rule is looked for, nothing is sent on.
+/// A local response ends the request: no further filter runs, no rule is matched and nothing is forwarded.
 #[test]
-fn a_filter_that_answers_ends_the_request() {
+fn a_local_response_ends_the_request() {
     let (web, service, never) = (telling(), refusing(), telling());
     let backends = [("web", &web), ("auth", &service), ("never", &never)];
     let filters = vec![asking("auth"), asking("never")];
@@ -162,9 +162,9 @@ fn the_host_and_the_listener_stay() {
     assert!(service.no_more_heads());
 }
 
-/// What cannot be run lets nothing pass: every request fails, in a call's own words if it is one.
+/// An unresolved filter fails every request, with a gRPC status for gRPC calls.
 #[test]
-fn what_cannot_be_run_lets_nothing_pass() {
+fn an_unresolved_filter_fails_every_request() {
     let web = telling();
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: "".into() };
     let gateway = Gateway::new()
@@ -240,7 +240,7 @@ fn streams_are_filtered_as_requests_are() {
     assert_eq!(client.answer().status, 404, "another listener's host is not asked about");
 }
 
-/// A body that a service is shown is held once, shown to each that may see it, and sent whole.
+/// The body is buffered once, sent to each service that is configured for it, and then forwarded.
 #[test]
 fn a_body_is_shown_to_each_and_then_sent() {
     let (web, one, two) = (telling(), telling(), telling());

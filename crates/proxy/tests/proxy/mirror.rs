@@ -24,7 +24,7 @@ fn to(filters: Vec<Filter>, web: &Backend) -> Gateway {
     Gateway::new().http("", Rules::new().to("/", "web").filters(filters)).backend("web", &[web.address])
 }
 
-/// Takes requests whole and says in its answer what came; `heads` has each with its body.
+/// A backend that echoes each request; `heads` records each head with its body.
 fn whole(status: u16) -> (Backend, std::sync::mpsc::Receiver<String>) {
     let (send, received) = std::sync::mpsc::channel();
     let send = std::sync::Mutex::new(send);
@@ -47,7 +47,7 @@ fn counted(running: &Running, metric: &str, count: u64) {
     eventually(|| running.metrics().contains(&line).then_some(()));
 }
 
-/// HTTPRequestMirrorFilter: several mirrors get the same request, and the client the backend's answer.
+/// HTTPRequestMirrorFilter: several mirrors get the same request, and the client the backend's response.
 #[test]
 fn every_mirror_gets_the_request_with_its_body() {
     let (web, _) = whole(200);
@@ -149,7 +149,7 @@ fn a_slow_mirror_loses_its_copy() {
     go.send(()).unwrap();
 }
 
-/// There are only so many copies at a time, and one that is not answered ends in time.
+/// The number of concurrent mirror requests is limited, and each has a timeout.
 #[test]
 fn copies_are_bounded_in_number_and_time() {
     let (web, _) = whole(200);
@@ -169,7 +169,7 @@ fn copies_are_bounded_in_number_and_time() {
     counted(&running, "mirrored", 3);
 }
 
-/// A call is copied as it is: message and all, over HTTP/2, and its answer is the backend's alone.
+/// A call is copied as it is: message and all, over HTTP/2, and its response is the backend's alone.
 #[test]
 fn calls_are_copied_too() {
     let answering = |text: &'static str| {

@@ -1,4 +1,4 @@
-//! Paths: one canonical form for matching, for whoever is asked, and for the backend; and what filters make of it.
+//! Paths: one canonical form for matching, authorization and forwarding, and path rewrites.
 
 use portcullis_model::{
     Action, AuthProtocol, ExternalAuth, Filter, Forward, PathRewrite, Redirect, ReplacementPath, RewriteUrl,
@@ -79,7 +79,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
     assert!(web.no_more_heads() && admin.no_more_heads() && service.no_more_heads());
 }
 
-/// RFC 9112 §3.2.4: what is asked of a server as a whole is asked of the backend so, whatever becomes of paths.
+/// RFC 9112 §3.2.4: the asterisk form is forwarded unchanged, regardless of path rewrites.
 #[test]
 fn an_asterisk_is_forwarded_as_one() {
     let (web, moved) = (Backend::named("web"), Backend::named("moved"));

@@ -1,4 +1,4 @@
-//! Retries: what is tried again, where, and what is answered in the end.
+//! Retries: what is retried, on which endpoint, and the final response.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -31,7 +31,7 @@ fn body(connection: &mut Connection, head: &str) -> String {
     }
 }
 
-/// Answers each path with the statuses given, one after the other, the last for ever; the body says which it was.
+/// Responds to each path with the statuses given, one after the other, the last forever; the body says which it was.
 fn failing(statuses: &'static [u16]) -> Backend {
     let asked: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
     Backend::scripted(move |connection| {
@@ -48,7 +48,7 @@ fn failing(statuses: &'static [u16]) -> Backend {
     })
 }
 
-/// HTTPRouteRetry: `attempts` follow the first; the last answer is the client's, whatever it is.
+/// HTTPRouteRetry: `attempts` follow the first; the last response is the client's, whatever it is.
 #[test]
 fn statuses_are_tried_again_as_often_as_the_rule_says() {
     for (statuses, retry, expected) in [
@@ -98,7 +98,7 @@ fn a_body_is_sent_again_whole() {
     assert_eq!(client.get("a", "/after").status, 200, "the client's connection is in step");
 }
 
-/// What is too long to be kept is not sent again, and its first answer is the last.
+/// A body over the replay limit is not retried, so the first response is final.
 #[test]
 fn a_body_beyond_the_limit_is_sent_once() {
     let backend = failing(&[503, 200]);
@@ -183,9 +183,9 @@ fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
     assert_eq!(answer.status, 504);
 }
 
-/// `request` is for all attempts and the pauses between them.
+/// `request` covers all attempts and the backoff between them.
 #[test]
-fn the_requests_time_ends_attempts_and_pauses() {
+fn the_request_timeout_covers_attempts_and_backoff() {
     let backend = failing(&[500]);
     let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
     let rules = rules(retry).timeouts(Some(100), None);
@@ -196,9 +196,9 @@ fn the_requests_time_ends_attempts_and_pauses() {
     assert!((Duration::from_millis(100)..Duration::from_secs(5)).contains(&began.elapsed()));
 }
 
-/// A client that goes takes its attempts with it.
+/// A client disconnect cancels the remaining attempts.
 #[test]
-fn nobody_is_waited_for_in_a_pause() {
+fn a_disconnect_during_backoff_cancels_the_retry() {
     let backend = failing(&[500]);
     let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
     let running = Running::start(&to(retry, &backend));

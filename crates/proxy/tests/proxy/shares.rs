@@ -1,4 +1,4 @@
-//! Shares of backends that are not there: each fails for itself, and none is given to another.
+//! Weighted backends: the share of an invalid or empty backend fails and is not redistributed.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn count<T: PartialEq>(all: &[T], one: &T) -> usize {
     all.iter().filter(|status| *status == one).count()
 }
 
-/// BackendRef.weight, HTTPRouteRule.backendRefs: of an invalid backend's share the answer is 500, of one without
+/// BackendRef.weight, HTTPRouteRule.backendRefs: of an invalid backend's share the response is 500, of one without
 /// endpoints 503.
 #[test]
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
@@ -38,7 +38,7 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
     assert_eq!([200, 500, 503].map(|status| count(&statuses, &status)), [1_700, 200, 100]);
 }
 
-/// What is 500 or 503 to others is gRPC status 14 in a trailers-only answer.
+/// What is 500 or 503 to others is gRPC status 14 in a trailers-only response.
 #[test]
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable() {
     let good = Http2Backend::named("good");

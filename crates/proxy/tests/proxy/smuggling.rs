@@ -1,5 +1,5 @@
-//! Request smuggling: what reaches a backend is one message for each request, framed in the one way that everybody
-//! frames alike; and what a backend answers is one answer.
+//! Request smuggling: each request reaches the backend as exactly one unambiguously framed message, and each
+//! backend response reaches the client as one response.
 //!
 //! Some hundred exchanges ([`valid`], [`refused`], [`responses`], [`http2`], [`http3`]) over raw sockets. The backend
 //! ([`recorder`]) reads what the proxy sends by the strictest grammar and keeps it, so that anything out of step is
@@ -17,7 +17,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use crate::support::{Gateway, PATIENCE, Running};
 use recorder::{Message, Recorder};
 
-/// What is sent on one connection, and what has to come of it.
+/// The bytes sent on one connection, and the expected result.
 #[derive(Debug)]
 struct Exchange {
     /// What is special about it.
@@ -25,7 +25,7 @@ struct Exchange {
     bytes: Vec<u8>,
     /// The messages that reach the backend.
     served: Vec<Message>,
-    /// The status of the answer that the proxy gives itself after those; none if everything is served.
+    /// The status of the response that the proxy gives itself after those; none if everything is served.
     refused: Option<u16>,
 }
 
@@ -52,7 +52,7 @@ impl Stage {
         Stage { running: Running::start(&Gateway::to(recorder.address)), recorder }
     }
 
-    /// Another client's request, which must come through as itself and get its own answer.
+    /// Another client's request, which must come through as itself and get its own response.
     fn bystander(&self, after: &str) {
         let mut client = self.running.client();
         client.send("GET /bystander HTTP/1.1\r\nHost: bystander\r\n\r\n");
@@ -60,7 +60,7 @@ impl Stage {
         assert_eq!(self.recorder.taken(), [Message::get("/bystander")], "after {after}");
     }
 
-    /// What is wrong with what came of an exchange.
+    /// Describes how an exchange differed from its expectation.
     fn judge(&self, exchange: &Exchange) -> Option<String> {
         let Exchange { name, bytes, served, refused } = exchange;
         let heard = talk(self.running.address(), bytes);
@@ -83,7 +83,7 @@ fn judge_all(exchanges: &[Exchange]) {
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), exchanges.len(), wrong.join("\n"));
 }
 
-/// Sends bytes, then the end of what there is to send, and returns all that is answered.
+/// Sends bytes, half-closes, and returns everything received.
 pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -102,7 +102,7 @@ pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
     String::from_utf8_lossy(&heard).into_owned()
 }
 
-/// The answers in what a connection said, interim ones left out: statuses, and bodies by their length.
+/// The responses in what a connection said, interim ones left out: statuses, and bodies by their length.
 pub(crate) fn answers(mut heard: &str) -> Vec<(u16, String)> {
     let mut answers = Vec::new();
     while let Some((head, rest)) = heard.split_once("\r\n\r\n") {
@@ -136,11 +136,11 @@ fn the_corpus_is_as_large_as_it_says() {
 }
 
 #[test]
-fn what_is_valid_is_served_as_it_was_meant() {
+fn valid_requests_are_forwarded_unchanged_in_meaning() {
     judge_all(&valid::exchanges());
 }
 
 #[test]
-fn what_is_ambiguous_reaches_nobody() {
+fn ambiguous_requests_reach_no_backend() {
     judge_all(&refused::exchanges());
 }

@@ -6,9 +6,9 @@ pub(crate) mod http2;
 pub(crate) mod http2_backend;
 pub(crate) mod http3;
 pub(crate) mod model;
-pub(crate) mod strait;
 pub(crate) mod tls;
 pub(crate) mod tls_backend;
+pub(crate) mod udp_relay;
 pub(crate) mod websocket;
 
 use std::io::{Read, Write};
@@ -40,7 +40,7 @@ pub(crate) fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The status and body of an answer of the admin address.
+/// The status and body of a response of the admin address.
 pub(crate) fn admin(address: SocketAddr, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: admin\r\n\r\n").as_bytes()).unwrap();
@@ -86,7 +86,8 @@ impl Running {
         Running { proxy, reports, bound: Vec::new() }
     }
 
-    /// A process that takes over from this one, which then leaves; they share a port, so this one had an offset.
+    /// Starts a successor that takes over this proxy's sockets. They share a port, so this one must have a port
+    /// offset.
     pub(crate) fn succeeded_by(&self, gateway: &Gateway, options: ProxyOptions) -> Running {
         let mut bequest = self.proxy.bequest().unwrap();
         let sockets = std::mem::take(&mut bequest.sockets);
@@ -135,7 +136,7 @@ impl Running {
         Client::connect(self.address())
     }
 
-    /// The answer to a request on a connection of its own.
+    /// The response to a request on a connection of its own.
     pub(crate) fn send(&self, request: &str) -> client::Answer {
         let mut client = self.client();
         client.send(request);

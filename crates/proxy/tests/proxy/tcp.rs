@@ -1,4 +1,4 @@
-//! TCP listeners: whatever comes is passed on as it is.
+//! TCP listeners: bytes are relayed unchanged.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -18,7 +18,7 @@ fn gateway(backends: &[(&str, u32)]) -> Gateway {
     Gateway::new().below("", ListenerProtocol::Tcp(vec![tcp_route(backends)]))
 }
 
-/// Says its name before anything was said to it, then gives back what it gets, in upper case, to its end.
+/// A backend that first sends its name, and then echoes in upper case.
 fn talkative(name: &'static str) -> Backend {
     Backend::scripted(move |connection| {
         connection.write(name);
@@ -33,7 +33,7 @@ fn connect(running: &Running) -> TcpStream {
     stream
 }
 
-/// What a connection says to its end, after this was said to it and that nothing follows.
+/// Sends `text`, half-closes, and returns everything received.
 fn say(running: &Running, text: &str) -> String {
     let mut stream = connect(running);
     stream.write_all(text.as_bytes()).unwrap();
@@ -43,7 +43,7 @@ fn say(running: &Running, text: &str) -> String {
     answer
 }
 
-/// That a connection ends, by its end or a reset, without a byte.
+/// Asserts that the connection is closed or reset without any data.
 fn is_closed(mut stream: TcpStream) {
     let mut rest = Vec::new();
     let end = stream.read_to_end(&mut rest);
@@ -57,7 +57,7 @@ fn sessions(running: &Running, reason: &str) -> u64 {
     metrics.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap_or(0)
 }
 
-/// The end of one direction is passed on, and the other goes on.
+/// A half-close is passed on, and the other direction stays open.
 #[test]
 fn each_side_may_speak_first_and_end_by_itself() {
     let backend = talkative("hello ");
@@ -102,7 +102,7 @@ fn connections_are_shared_by_weight() {
 }
 
 #[test]
-fn a_share_that_leads_nowhere_is_closed_without_a_byte() {
+fn the_share_of_an_invalid_backend_is_closed_without_data() {
     use portcullis_model::{Failure, FailureReason, Target};
     let fail = |backends: &[(&str, u32)], target: Option<Target>| {
         let mut route = tcp_route(backends);
@@ -150,7 +150,7 @@ fn a_failed_connect_tries_one_more_endpoint() {
 
 /// More than fits any buffer, both ways at once, arrives whole.
 #[test]
-fn much_goes_both_ways_at_once() {
+fn large_transfers_work_in_both_directions_at_once() {
     const MUCH: usize = 8 << 20;
     let backend = Backend::scripted(|connection| {
         connection.write(vec![b'd'; MUCH]);
@@ -194,7 +194,7 @@ fn a_reset_is_passed_on_as_a_reset() {
 }
 
 #[test]
-fn silence_of_both_sides_ends_a_connection() {
+fn an_idle_connection_times_out() {
     let (ended, ends) = channel();
     let backend = Backend::scripted(move |connection| {
         connection.write("hello");

@@ -50,7 +50,7 @@ fn timed_rules() -> Rules {
 
 /// A rule's time holds whatever else the rule has, and however client and backend speak.
 #[test]
-fn a_rules_time_holds_beside_everything_else() {
+fn a_rules_timeout_holds_with_every_other_feature() {
     let authority = Authority::new();
     let silent = Backend::silent();
     let hanging =
@@ -85,7 +85,7 @@ fn a_rules_time_holds_beside_everything_else() {
 }
 
 #[test]
-fn past_the_head_expiry_cuts_the_answer() {
+fn past_the_head_expiry_cuts_the_response() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
@@ -171,7 +171,7 @@ fn a_client_that_does_not_read_is_cut_off() {
     has_ended.recv_timeout(PATIENCE).unwrap();
 }
 
-/// The same of HTTP/2, where a client can hold an answer back without a full socket.
+/// The same of HTTP/2, where a client can hold a response back without a full socket.
 #[test]
 fn a_client_that_opens_no_window_is_cut_off() {
     let server = Backend::named("web");

@@ -355,7 +355,7 @@ fn a_new_certificate_serves_new_connections_and_ends_no_old_one() {
 }
 
 #[test]
-fn a_handshake_that_never_ends_is_ended() {
+fn a_stalled_handshake_times_out() {
     let authority = Authority::new();
     let gateway = Gateway::new().listener("", authority.https(&["a.test"]), Rules::new());
     let running = Running::limited(&gateway, |limits| {

@@ -1,4 +1,4 @@
-//! TLS listeners: connections that carry no requests, passed through or ended here, told apart by server name.
+//! TLS listeners: passthrough and termination, routed by SNI.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -27,7 +27,7 @@ fn ended(name: &str, hostnames: &[&str], backend: &str) -> Arc<L4Route> {
     l4_route(name, hostnames, UpstreamProtocol::Tcp, &[(backend, 1)])
 }
 
-/// A listener that ends TLS with a certificate for these names, without ALPN of its own.
+/// A listener that terminates TLS with a certificate for these names, without ALPN of its own.
 fn terminate(authority: &Authority, names: &[&str], routes: Vec<Arc<L4Route>>) -> ListenerProtocol {
     let options = TlsOptions { alpn: Vec::new(), ..TlsOptions::default() };
     let ListenerProtocol::Https(server) = https(vec![authority.server(names)], options) else {
@@ -36,12 +36,12 @@ fn terminate(authority: &Authority, names: &[&str], routes: Vec<Arc<L4Route>>) -
     ListenerProtocol::TlsTerminate(server, routes)
 }
 
-/// A backend that ends TLS itself and says its name.
+/// A backend that terminates TLS itself and says its name.
 fn tls_backend(authority: &Authority, name: &'static str, hosts: &[&str]) -> TlsBackend {
     TlsBackend::with(config(&authority.server(hosts), None), move |client| client.send(name))
 }
 
-/// A backend in clear that speaks first, then gives back what it gets in upper case.
+/// A backend in plaintext that speaks first, then gives back what it gets in upper case.
 fn plain_backend(name: &'static str) -> Backend {
     Backend::scripted(move |connection| {
         connection.write(name);
@@ -128,9 +128,9 @@ fn a_fragmented_hello_arrives_as_it_was_sent() {
     }
 }
 
-/// What is inside of ended TLS is passed on as it is; the backend may speak first, and either side end first.
+/// Terminated TLS is relayed as raw TCP. The backend may send first, and either side may close first.
 #[test]
-fn ended_tls_is_raw_inside() {
+fn terminated_tls_is_relayed_as_raw_tcp() {
     let authority = Authority::new();
     let backend = plain_backend("hello");
     let listener = terminate(&authority, &["a.test"], vec![ended("a", &["a.test"], "app")]);
@@ -151,7 +151,7 @@ fn ended_tls_is_raw_inside() {
 }
 
 #[test]
-fn a_guarded_backend_gets_what_was_ended_over_tls_of_its_own() {
+fn terminated_tls_is_re_encrypted_under_a_backend_tls_policy() {
     let (authority, inner) = (Authority::new(), Authority::new());
     let backend = tls_backend(&inner, "secret", &["inside.test"]);
     let policy = upstream_tls(&inner, "inside.test");
@@ -185,7 +185,7 @@ fn one_port_has_both_modes_and_https() {
     assert_eq!(said(&mut authority.connect(running.address(), "end.test").unwrap(), 3), "raw");
     let mut client = authority.connect(running.address(), "web.test").unwrap();
     assert_eq!(client.get("web.test", "/").body, "web");
-    // Listeners below HTTP take no part in what is misdirected: their names are no hosts here.
+    // Listeners at L4 take no part in what is misdirected: their names are no hosts here.
     assert_eq!(client.get("end.test", "/").status, 404);
     is_closed_by(&running, &hello(&authority, "none.test"));
 }
@@ -255,9 +255,9 @@ fn the_most_specific_route_takes_a_connection() {
     }
 }
 
-/// Refusals are a close, in both modes: no alert says that somebody is there.
+/// Rejections are a close, in both modes: no alert says that somebody is there.
 #[test]
-fn what_leads_nowhere_is_closed_without_an_alert() {
+fn unroutable_connections_are_closed_without_an_alert() {
     let authority = Authority::new();
     let through = |name: &str, backend: &str| passed(name, &[&format!("{name}.through.test")], backend);
     let end = |name: &str, backend: &str| ended(name, &[&format!("{name}.end.test")], backend);
@@ -290,7 +290,7 @@ fn what_leads_nowhere_is_closed_without_an_alert() {
 }
 
 #[test]
-fn what_is_no_hello_is_closed_and_one_that_is_late_too() {
+fn an_invalid_or_late_client_hello_is_closed() {
     let authority = Authority::new();
     let listener = ListenerProtocol::TlsPassthrough(vec![passed("a", &["a.test"], "app")]);
     let gateway = Gateway::new().below("", listener).backend("app", &[nobody()]);

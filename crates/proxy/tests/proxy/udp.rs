@@ -1,4 +1,5 @@
-//! UDP listeners: a client's datagrams are a flow to one endpoint, and its answers come from where it asked.
+//! UDP listeners: a client's datagrams form a flow to one endpoint, and replies come from the address that the
+//! client used.
 
 use std::io::IoSlice;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -142,7 +143,7 @@ fn the_largest_datagrams_arrive_whole() {
 
 /// A socket that has every address answers from the one that was asked; the client hears no other.
 #[test]
-fn an_answer_comes_from_the_address_that_was_asked() {
+fn a_response_comes_from_the_address_that_was_asked() {
     let backend = UdpBackend::named("a");
     for (every, asked) in [
         (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::new(127, 0, 0, 77))),
@@ -178,9 +179,9 @@ fn a_share_that_leads_nowhere_is_dropped() {
     }
 }
 
-/// Silence in both directions is the end of a flow; its client's next datagram begins another.
+/// A flow expires when both directions are idle. The client's next datagram starts a new one.
 #[test]
-fn silence_ends_a_flow() {
+fn an_idle_flow_expires() {
     let backend = UdpBackend::named("a");
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
     let running = Running::limited(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
@@ -190,7 +191,7 @@ fn silence_ends_a_flow() {
     assert_eq!(ask(&client, "y"), "a 1 y");
 }
 
-/// Where all places are taken, the oldest flow without an answer makes room, and one with answers stays.
+/// When the flow table is full, the oldest flow without a reply is evicted, and flows with replies stay.
 #[test]
 fn flows_are_bounded_and_answered_ones_stay() {
     let backend = UdpBackend::named("a");
@@ -213,7 +214,7 @@ fn flows_are_bounded_and_answered_ones_stay() {
 
 /// An endpoint that is ending keeps its flows, and gets no new ones.
 #[test]
-fn a_flow_stays_at_an_endpoint_that_is_ending() {
+fn a_flow_stays_on_a_terminating_endpoint() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
     let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let first = client(&running);
@@ -228,7 +229,7 @@ fn a_flow_stays_at_an_endpoint_that_is_ending() {
 
 /// A flow follows the configuration: its endpoint gone, the client's next datagram goes to another.
 #[test]
-fn a_flow_whose_endpoint_is_gone_begins_anew_and_others_stay() {
+fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
     let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let client = client(&running);
@@ -300,9 +301,9 @@ fn eleven(socket: &UdpSocket) -> SocketAddr {
     from.unwrap()
 }
 
-/// What is sent as one passes as one, and arrives as what it is: many datagrams.
+/// A GSO batch is forwarded as a batch and arrives as separate datagrams.
 #[test]
-fn a_train_of_datagrams_arrives_one_by_one_both_ways() {
+fn a_gso_batch_arrives_as_separate_datagrams_in_both_directions() {
     let backend = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     backend.set_read_timeout(Some(PATIENCE)).unwrap();
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.local_addr().unwrap()]);

@@ -1,4 +1,4 @@
-//! TLS towards backends: whom the proxy believes, what it shows, and that nothing ever goes out in clear.
+//! Backend TLS: server verification, client certificates, and no fallback to plaintext.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -58,7 +58,7 @@ fn connections_are_kept_and_sessions_resume() {
 }
 
 #[test]
-fn a_backend_that_closes_is_connected_to_anew_with_its_session() {
+fn a_backend_that_closes_is_connected_to_again_with_its_session() {
     let authority = Authority::new();
     let certificate = authority.server(&["b.test"]);
     let backend = TlsBackend::with(config(&certificate, None), |client| {
@@ -116,9 +116,9 @@ fn a_backend_that_is_to_speak_http2_must_choose_it() {
     assert_eq!(get(&Running::start(&gateway.backend("web-h2c", &[backend.address]))), served());
 }
 
-/// Never an answer of the backend, and never a request in clear.
+/// Never a response of the backend, and never a request in plaintext.
 #[test]
-fn a_backend_that_does_not_prove_itself_gets_no_request() {
+fn an_unverified_backend_gets_no_request() {
     let (authority, other) = (Authority::new(), Authority::new());
     let cases = [
         (authority.server(&["b.test"]), tls(&authority, "c.test")),
@@ -139,13 +139,13 @@ fn a_backend_that_does_not_prove_itself_gets_no_request() {
         let answer = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
         assert_eq!(answer.status, 503, "{tls:?}");
         assert!(backend.failure().contains("alert"), "{tls:?}");
-        // A request is counted when its answer is gone.
+        // A request is counted when its response is gone.
         eventually(|| running.metrics().contains("reason=\"upstream_certificate\"} 1").then_some(()));
     }
 }
 
 #[test]
-fn a_backend_in_clear_gets_no_request() {
+fn a_backend_in_plaintext_gets_no_request() {
     let backend = Backend::scripted(|connection| {
         connection.until("\u{1}"); // what comes is a ClientHello
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
@@ -234,9 +234,9 @@ fn versions_are_kept() {
     assert!(!backend.handshake().resumed);
 }
 
-/// RFC 9112 §9.8: an answer that ends with the connection, cut without a word, is not whole.
+/// RFC 9112 §9.8: a response that ends with the connection, cut without a word, is not whole.
 #[test]
-fn an_answer_that_is_cut_is_not_taken_for_whole() {
+fn a_response_that_is_cut_is_not_taken_for_whole() {
     let authority = Authority::new();
     let certificate = authority.server(&["b.test"]);
     let backend = TlsBackend::with(config(&certificate, None), |client| {
@@ -327,9 +327,9 @@ fn an_https_listener_encrypts_again() {
     assert_eq!(backend.handshake().server_name.as_deref(), Some("b.test"));
 }
 
-/// A BackendTLSPolicy holds for mirrors, and for services that are asked about requests, by rules and by listeners.
+/// A BackendTLSPolicy also applies to mirrors and to the authorization services of rules and listeners.
 #[test]
-fn copies_and_questions_go_over_tls_too() {
+fn mirrors_and_check_requests_use_tls() {
     let authority = Authority::new();
     let web = Backend::named("web");
     let copy = TlsBackend::named("copy", &authority.server(&["copy.test"]));
@@ -362,9 +362,9 @@ fn copies_and_questions_go_over_tls_too() {
     assert_eq!(get(&running).0, 503, "nothing passes without the word of a service that proves itself");
 }
 
-/// A service that is asked by gRPC has to choose HTTP/2 by ALPN.
+/// A gRPC authorization service must select HTTP/2 by ALPN.
 #[test]
-fn questions_by_grpc_go_over_tls_too() {
+fn grpc_check_requests_use_tls() {
     let authority = Authority::new();
     let web = Backend::named("web");
     let mut settings = config(&authority.server(&["asked.test"]), None);
@@ -396,9 +396,9 @@ fn questions_by_grpc_go_over_tls_too() {
     assert_eq!(get(&running).0, 503, "who does not choose HTTP/2 is not asked");
 }
 
-/// A TCPRoute to a backend under a BackendTLSPolicy: what comes in clear leaves over TLS, whoever speaks and ends first.
+/// A TCPRoute to a backend under a BackendTLSPolicy: what comes in plaintext leaves over TLS, whoever speaks and ends first.
 #[test]
-fn connections_in_clear_leave_over_tls() {
+fn connections_in_plaintext_leave_over_tls() {
     let authority = Authority::new();
     let backend = TlsBackend::with(config(&authority.server(&["b.test"]), None), |client| {
         client.send("hello ");
@@ -432,9 +432,9 @@ fn connections_in_clear_leave_over_tls() {
     assert!(backend.failure().contains("alert"));
 }
 
-/// `insecureSkipVerify` of a Backend: whoever answers is believed. An endpoint without a name is sent none.
+/// A Backend's `insecureSkipVerify` accepts any certificate. An endpoint without a name gets no SNI.
 #[test]
-fn whoever_asks_for_it_believes_anybody() {
+fn insecure_skip_verify_accepts_any_certificate() {
     let (authority, other) = (Authority::new(), Authority::new());
     let backend = TlsBackend::named("web", &other.server(&["x.test"]));
     let unchecked = UpstreamTls { trust: Trust::Unchecked, ..tls(&authority, "b.test") };

@@ -13,7 +13,8 @@ fn gateway(backend: &Http2Backend) -> Gateway {
     Gateway::new().http("", Rules::new().to("/", "web-h2c")).backend("web-h2c", &[backend.address])
 }
 
-/// A backend that takes WebSockets as streams (RFC 8441): it says what it was asked, and then what it hears in upper case.
+/// A backend that accepts WebSockets as streams (RFC 8441). It sends the request it received, then echoes in upper
+/// case.
 pub(crate) fn websockets() -> Http2Backend {
     let mut settings = h2::server::Builder::new();
     settings.enable_connect_protocol();
@@ -84,7 +85,7 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     assert!(running.metrics().contains("portcullis_tunnels_total 2\n"), "{}", running.metrics());
 }
 
-/// An endpoint whose settings do not say so gets none: the answer is 501, and requests go on over the connection that
+/// An endpoint whose settings do not say so gets none: the response is 501, and requests go on over the connection that
 /// told. Other upgrades are no more than ignored, as any server may (RFC 9110 §7.8).
 #[test]
 fn an_endpoint_of_http2_without_tunnels_gets_no_websocket() {

@@ -1,4 +1,4 @@
-//! Clients that only make work, and how much of it they are allowed.
+//! Limits on abusive HTTP/3 clients.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -48,9 +48,9 @@ fn frames_that_carry_nothing_are_bounded() {
     assert_eq!(client.closed_with(), EXCESSIVE_LOAD);
 }
 
-/// What a client asks for and does not read waits in windows, and nowhere else.
+/// Unread response data is bounded by the flow-control windows.
 #[test]
-fn an_answer_that_nobody_reads_holds_no_more_than_its_windows() {
+fn a_response_that_nobody_reads_holds_no_more_than_its_windows() {
     let sent = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&sent);
     let backend = Http2Backend::handling(&Builder::new(), move |mut asked: Asked| {
@@ -85,7 +85,7 @@ fn an_answer_that_nobody_reads_holds_no_more_than_its_windows() {
     assert!((taken..taken + (1 << 20)).contains(&settled), "{settled}");
 }
 
-/// A client that asks for nothing is told to go, though it keeps its connection alive.
+/// A client without requests gets GOAWAY, even if it sends keepalives.
 #[test]
 fn idle_connections_are_closed() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -96,7 +96,7 @@ fn idle_connections_are_closed() {
     assert_eq!(client.closed_with(), 0x100);
 }
 
-/// Whoever begins a handshake and says no more holds nothing for long.
+/// A stalled handshake times out.
 #[test]
 fn a_handshake_that_never_ends_is_ended() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -114,7 +114,7 @@ fn a_handshake_that_never_ends_is_ended() {
     eventually(|| Some(running.metrics()).filter(ended));
 }
 
-/// Whoever takes nothing of ours, or begins a request and does not go on, is not waited for.
+/// Clients that stop reading, or stall within a request, time out.
 #[test]
 fn slow_clients_are_given_up() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -159,9 +159,9 @@ fn a_body_in_the_smallest_of_frames_arrives_whole() {
     assert!(dialogue.data(length) == body);
 }
 
-/// While there are many handshakes of clients whose address may be forged, clients are asked to show theirs (Retry).
+/// While many handshakes are unvalidated, clients must prove their address with a Retry.
 #[test]
-fn clients_show_their_address_where_there_are_many() {
+fn address_validation_is_required_under_load() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
     let running = Running::limited(&gateway(&authority, &backend), |limits| limits.quic_handshakes = 0);
     let client = connect(&running, &authority);

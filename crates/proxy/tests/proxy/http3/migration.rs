@@ -34,7 +34,7 @@ fn nothing_is_lost_when_a_clients_address_changes() {
 
 /// Bodies in both directions go on, whichever worker their datagrams come to.
 #[test]
-fn what_is_under_way_goes_on_while_a_clients_address_changes() {
+fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
     let body = "0123456789abcdef".repeat(1 << 14);
     let length = body.len();
     let backend = Backend::scripted(move |connection| {

@@ -1,4 +1,4 @@
-//! Clients that break HTTP/3, and what they may do.
+//! HTTP/3 protocol violations, and unusual input that is allowed.
 
 use quinn::VarInt;
 
@@ -49,14 +49,14 @@ impl Stage {
 /// RFC 9114 §7.2.4.2: how large a section of fields may be, twice 64 KiB; RFC 9220 §3: tunnels; and nothing of QPACK,
 /// so no dynamic table (RFC 9204 §5).
 #[test]
-fn a_server_says_first_what_it_takes() {
+fn the_server_sends_its_settings_first() {
     let stage = Stage::start();
     let client = Http3::bare(stage.running.quic(), "a.test", stage.authority.client(&["h3"]));
     assert_eq!(client.heard(10), [0, 4, 7, 6, 0x80, 2, 0, 0, 8, 1]);
 }
 
 #[test]
-fn what_is_no_request_ends_the_connection() {
+fn an_invalid_request_stream_closes_the_connection() {
     let stage = Stage::start();
     let head = frame(HEADERS, &section(&GET));
     let post = frame(HEADERS, &section(&[&[(":method", "POST")], &GET[1..]].concat()));
@@ -87,7 +87,7 @@ fn what_is_no_request_ends_the_connection() {
 }
 
 #[test]
-fn streams_of_one_direction_are_held_to_their_purpose() {
+fn unidirectional_streams_accept_only_their_own_frames() {
     let stage = Stage::start();
     for (name, bytes, code) in [
         ("a second control stream", vec![0, 4, 0], STREAM_CREATION_ERROR),
@@ -133,7 +133,7 @@ fn streams_of_one_direction_are_held_to_their_purpose() {
 
 /// RFC 9114 §6.2.1, RFC 9204 §4.2: the streams that a connection needs last as long as it does, whoever opened them.
 #[test]
-fn a_connection_ends_with_the_streams_that_it_needs() {
+fn closing_a_critical_stream_closes_the_connection() {
     let stage = Stage::start();
     let bare = || Http3::bare(stage.running.quic(), "a.test", stage.authority.client(&["h3"]));
     for bytes in [&[0, 4, 0][..], &[0, 4, 9, 6], &[2], &[3, 0x40]] {
@@ -152,9 +152,9 @@ fn a_connection_ends_with_the_streams_that_it_needs() {
     assert_eq!(client.closed_with(), CLOSED_CRITICAL_STREAM, "the server's, which the client will not hear");
 }
 
-/// RFC 9114 §6.2, §9: what has no meaning here, or says nothing that concerns a server, does no harm.
+/// RFC 9114 §6.2, §9: unknown and irrelevant frames, settings and streams are ignored.
 #[test]
-fn what_means_nothing_is_passed_over() {
+fn unknown_frames_and_streams_are_ignored() {
     let stage = Stage::start();
     let client = Http3::bare(stage.running.quic(), "a.test", stage.authority.client(&["h3"]));
     let said = [
@@ -227,7 +227,8 @@ fn a_head_that_is_too_large_is_answered_with_431_and_not_kept() {
     assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
 }
 
-/// RFC 9114 §4.2.2: what a client does not take is not sent: another answer is, and if not even that is taken, none.
+/// RFC 9114 §4.2.2: a response over the client's field section limit is replaced by an error, or by a reset if that
+/// is too large too.
 #[test]
 fn a_client_gets_no_more_fields_than_it_takes() {
     let backend = Backend::scripted(|connection| {

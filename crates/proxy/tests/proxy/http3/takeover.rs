@@ -1,4 +1,5 @@
-//! A process takes over from another: connections live where they began, and datagrams find them.
+//! Hot restart with HTTP/3: connections stay in the process that accepted them, and their datagrams are forwarded
+//! there.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
@@ -7,8 +8,8 @@ use quinn::ConnectionError;
 
 use super::{connect, gateway};
 use crate::support::http3::{Http3, request};
-use crate::support::strait::Strait;
 use crate::support::tls::{Authority, http3};
+use crate::support::udp_relay::UdpRelay;
 use crate::support::{Backend, Gateway, Rules, Running, eventually};
 
 /// RFC 9114 §8.1.
@@ -37,7 +38,7 @@ fn says(running: &Running, line: &str) {
     eventually(|| running.metrics().contains(line).then_some(()));
 }
 
-/// The process ends in peace, and the client is told.
+/// Asserts that the process exits cleanly and that the client is notified.
 fn ends(old: Running, client: &Http3) {
     let drained = old.drain();
     assert_eq!(client.closed_with(), NO_ERROR);
@@ -106,23 +107,23 @@ fn a_client_moves_while_the_process_that_has_its_connection_drains() {
     says(&new, NO_CONNECTION);
 }
 
-/// The client has begun with an ID of its own when the processes change, and goes on with it: the rest of its hello, and
-/// the beginning once more, open no second connection.
+/// The takeover happens while the client still uses its own initial connection ID. The rest of its ClientHello, and
+/// retransmissions, must not open a second connection.
 #[test]
 fn a_handshake_ends_where_it_began() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
     let (gateway, port) = (gateway(&authority, &backend), free_port());
     let old = Running::with(&gateway, at(port, 2));
-    let strait = Strait::to(old.quic(), 1);
+    let udp_relay = UdpRelay::to(old.quic(), 1);
     let config = authority.client(&["h3"]);
     std::thread::scope(|scope| {
-        let connected = scope.spawn(|| Http3::connect(strait.address, "a.test", config).unwrap());
-        let (first, second) = (strait.passed(), strait.held());
+        let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
+        let (first, second) = (udp_relay.passed(), udp_relay.held());
         says(&old, ONE_CONNECTION);
         let new = old.succeeded_by(&gateway, at(port, 3));
-        strait.open();
+        udp_relay.open();
         for datagram in [&first, &second, &first, &second] {
-            strait.say(datagram);
+            udp_relay.say(datagram);
         }
         let client = connected.join().unwrap();
         assert_eq!(client.get("a.test", "/").text(), "web");
@@ -131,8 +132,8 @@ fn a_handshake_ends_where_it_began() {
     });
 }
 
-/// RFC 9000 §8.1.2: a client that was asked for its address comes back with what one process has issued. If that lives,
-/// it gets in there, and otherwise at the next.
+/// RFC 9000 §8.1.2: a Retry token issued by one process is accepted by that process or, once it has exited, by its
+/// successor.
 #[test]
 fn a_token_of_one_process_is_good_for_the_next() {
     for lives in [true, false] {
@@ -145,15 +146,15 @@ fn a_token_of_one_process_is_good_for_the_next() {
         };
         let old = Running::with(&gateway, options());
         // A hello of two datagrams, each of which is answered with a token: what comes then has one.
-        let strait = Strait::to(old.quic(), 2);
+        let udp_relay = UdpRelay::to(old.quic(), 2);
         let config = authority.client(&["h3"]);
         std::thread::scope(|scope| {
-            let connected = scope.spawn(|| Http3::connect(strait.address, "a.test", config).unwrap());
-            let with_token = [strait.held(), strait.held()];
+            let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
+            let with_token = [udp_relay.held(), udp_relay.held()];
             let new = old.succeeded_by(&gateway, options());
             let old = lives.then_some(old);
-            strait.open();
-            with_token.iter().for_each(|datagram| strait.say(datagram));
+            udp_relay.open();
+            with_token.iter().for_each(|datagram| udp_relay.say(datagram));
             let client = connected.join().unwrap();
             assert_eq!(client.get("a.test", "/").text(), "web");
             says(&new, "portcullis_quic_retries_total 0\n");
@@ -163,7 +164,7 @@ fn a_token_of_one_process_is_good_for_the_next() {
     }
 }
 
-/// RFC 9000 §10.3: who speaks to a process that has died is told so by the next.
+/// RFC 9000 §10.3: the successor sends a stateless reset for connections of a dead process.
 #[test]
 fn connections_of_a_process_that_has_died_are_reset() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -198,7 +199,8 @@ fn a_port_that_the_successor_does_not_serve_is_left_to_the_old_process() {
     ends(old, &client);
 }
 
-/// As a service manager gives it. Connections are shared among the workers, each hello whole.
+/// One inherited socket, as from a service manager. Connections are distributed among the workers without splitting
+/// a ClientHello.
 #[test]
 fn one_socket_serves_all_workers() {
     let (backend, authority) = (Backend::named("web"), Authority::new());

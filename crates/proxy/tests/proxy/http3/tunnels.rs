@@ -35,7 +35,7 @@ fn ask<'c>(client: &'c Http3, path: &str) -> Dialogue<'c> {
     client.dialogue(&frame(HEADERS, &section(&extended("websocket", path))))
 }
 
-/// A backend that takes every WebSocket and says in upper case what it hears.
+/// A WebSocket backend that echoes in upper case.
 fn shouting() -> Backend {
     Backend::scripted(|connection| {
         let Some(head) = connection.request() else { return };
@@ -92,7 +92,7 @@ fn a_websocket_is_an_upgrade_to_its_backend() {
     assert!(!page.contains("http3_protocol"), "{page}");
 }
 
-/// RFC 8441 behind, RFC 9220 before.
+/// RFC 9220 towards the client, RFC 8441 towards the backend.
 #[test]
 fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     let (backend, authority) = (websockets(), Authority::new());
@@ -129,9 +129,9 @@ fn an_endpoint_without_tunnels_gets_no_websocket() {
     assert_eq!(client.get("a.test", "/").text(), "plain");
 }
 
-/// What does not become a tunnel is an answer like others; what the client would take for one without cause is none.
+/// A failed upgrade is an ordinary response, but never one that the client would take for a successful upgrade.
 #[test]
-fn what_is_no_websocket_is_no_tunnel() {
+fn only_websockets_become_tunnels() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.write(match head.split(' ').nth(1).unwrap() {
@@ -167,7 +167,7 @@ fn what_is_no_websocket_is_no_tunnel() {
     assert_eq!(ended[4..6], [0xff, 4], "400: nothing can follow");
 }
 
-/// A tunnel that one side cuts is cut for the other: what came is not taken for all.
+/// A reset on one side is passed on as a reset, so that partial data does not look complete.
 #[test]
 fn a_tunnel_that_is_cut_is_cut_on_both_sides() {
     let (backend, authority) = (shouting(), Authority::new());
@@ -192,7 +192,7 @@ fn a_tunnel_that_is_cut_is_cut_on_both_sides() {
     assert_eq!(client.run(async { client.quic.close_reason() }), None, "the connection lives");
 }
 
-/// An endpoint that breaks off is not one that has ended.
+/// An aborted endpoint connection is not a clean end of stream.
 #[test]
 fn an_endpoint_that_breaks_off_resets_the_stream() {
     let backend = Backend::scripted(|connection| {
@@ -261,7 +261,7 @@ fn a_tunnel_outlives_the_beginning_of_a_drain() {
     assert!(draining.join().unwrap().0, "nothing had to be cut");
 }
 
-/// Nobody says anything for longer than connections may be silent, the client not even that it lives.
+/// The tunnel outlives the idle timeout without any traffic or client keepalives.
 #[test]
 fn a_silent_tunnel_lives_on() {
     let (backend, authority) = (shouting(), Authority::new());

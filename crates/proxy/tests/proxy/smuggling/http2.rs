@@ -148,7 +148,7 @@ fn no_field_of_a_stream_becomes_framing() {
             client.send(&frame(0, end_stream, 1, body.as_bytes()));
         }
         match &served {
-            // The answer's data comes with its end.
+            // The response's data comes with its end.
             Some(message) => assert!(client.until(message.echoed().as_bytes()), "{name}"),
             None => client.ping(),
         }

@@ -1,4 +1,4 @@
-//! A backend that takes nothing but the strictest HTTP/1.1, keeps every message, and answers with it.
+//! A backend that takes nothing but the strictest HTTP/1.1, keeps every message, and responds with it.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -21,7 +21,7 @@ impl Message {
         Message::new("GET", target, "")
     }
 
-    /// What the answer to it says; nothing to HEAD.
+    /// What the response to it says; nothing to HEAD.
     pub(crate) fn echoed(&self) -> String {
         match self.method.as_str() {
             "HEAD" => String::new(),
@@ -66,7 +66,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
             Ok(Some((message, len))) => {
                 input.drain(..len);
                 let body = message.echoed();
-                // An answer to HEAD has no body, and says nothing of one.
+                // A response to HEAD has no body, and says nothing of one.
                 let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
                 kept.lock().unwrap().push(message);
                 if stream.write_all(answer.as_bytes()).is_err() {

@@ -1,4 +1,4 @@
-//! What must reach nobody: it could be framed in more than one way, or is no HTTP.
+//! Requests that must reach no backend: ambiguously framed, or not HTTP.
 
 use super::Exchange;
 use super::recorder::Message;
@@ -10,7 +10,7 @@ pub(crate) fn exchanges() -> Vec<Exchange> {
     lists.into_iter().flatten().collect()
 }
 
-/// What would be served if the framing were taken as someone might.
+/// The request that a differently framing backend would execute.
 const SMUGGLED: &str = "GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// A POST with these lines, and a body that hides a request.

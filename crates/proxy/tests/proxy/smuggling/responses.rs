@@ -1,12 +1,12 @@
-//! The other direction: a backend whose answers could be framed in two ways. The client gets 502 or a cut connection,
-//! never two answers for one, and the backend's connection serves nobody else.
+//! The other direction: a backend whose responses could be framed in two ways. The client gets 502 or a cut connection,
+//! never two responses for one, and the backend's connection serves nobody else.
 
 use std::sync::Mutex;
 
 use super::{answers, talk};
 use crate::support::{Backend, Gateway, Running};
 
-/// What a backend answers to a GET, and the body that a client may believe; none if there is none to believe.
+/// A backend's response to a GET, and the body that the client may receive, if any.
 pub(crate) fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)> {
     let unbelievable = heads().into_iter().chain(bodies()).map(|(name, bytes)| (name, bytes, None));
     let followed = followed().into_iter().map(|(name, bytes, body)| (name, bytes, Some(body)));
@@ -66,7 +66,7 @@ fn bodies() -> Vec<(&'static str, &'static str)> {
     ]
 }
 
-/// Whole answers, with something behind them that nobody asked for.
+/// Whole responses, with something behind them that nobody asked for.
 fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
     vec![
         (
@@ -86,7 +86,7 @@ fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
 }
 
 #[test]
-fn an_ambiguous_answer_is_no_answer() {
+fn an_ambiguous_response_is_no_response() {
     let answer = std::sync::Arc::new(Mutex::new(""));
     let script = std::sync::Arc::clone(&answer);
     let backend = Backend::scripted(move |connection| {

@@ -40,7 +40,7 @@ impl Connection {
         let _ = self.client.stream.write_all(bytes.as_ref());
     }
 
-    /// Answers with a body.
+    /// Responds with a body.
     pub(crate) fn answer(&mut self, body: &str) {
         self.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
     }
@@ -103,7 +103,7 @@ impl Backend {
         Backend { address, connections, heads: received }
     }
 
-    /// Answers every request, which has no body, with its name.
+    /// Responds to every request, which has no body, with its name.
     pub(crate) fn named(name: &'static str) -> Backend {
         Backend::scripted(move |connection| {
             while connection.request().is_some() {
@@ -120,7 +120,7 @@ impl Backend {
         })
     }
 
-    /// Answers a request with `late` once it is told to.
+    /// Responds to a request with `late` once it is told to.
     pub(crate) fn late() -> (Backend, Sender<()>) {
         let (go, gone) = channel();
         let gone = Mutex::new(gone);
@@ -154,7 +154,7 @@ pub(crate) fn nobody() -> SocketAddr {
     listener.local_addr().unwrap()
 }
 
-/// An address at which connecting takes for ever, as long as the sockets live: its queue is full.
+/// An address at which connecting takes forever, as long as the sockets live: its queue is full.
 pub(crate) fn full_backlog() -> (Vec<socket2::Socket>, SocketAddr) {
     let socket = || socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     let listener = socket();

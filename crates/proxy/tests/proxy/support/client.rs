@@ -11,7 +11,7 @@ pub(crate) struct Client<S = TcpStream> {
     input: Vec<u8>,
 }
 
-/// An answer, whole.
+/// A response, whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -92,7 +92,7 @@ impl<S: Read + Write> Client<S> {
         String::from_utf8_lossy(&std::mem::take(&mut self.input)).into_owned()
     }
 
-    /// The next answer's head.
+    /// The next response's head.
     pub(crate) fn head(&mut self) -> Answer {
         let head = self.until("\r\n\r\n");
         let mut lines = head.trim_end().split("\r\n");
@@ -106,7 +106,7 @@ impl<S: Read + Write> Client<S> {
         Answer { status, headers: lines.map(header).collect(), body: String::new(), trailers: Vec::new() }
     }
 
-    /// The next answer, to a request that is not HEAD.
+    /// The next response, to a request that is not HEAD.
     pub(crate) fn answer(&mut self) -> Answer {
         let mut answer = self.head();
         if matches!(answer.status, 100..=199 | 204 | 304) {
@@ -143,7 +143,7 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    /// The next answer to GET of a path.
+    /// The next response to GET of a path.
     pub(crate) fn get(&mut self, host: &str, path: &str) -> Answer {
         self.send(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
         self.answer()

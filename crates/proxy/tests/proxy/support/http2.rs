@@ -26,7 +26,7 @@ pub(crate) struct Http2 {
     pub(crate) ended: tokio::task::JoinHandle<Result<(), h2::Error>>,
 }
 
-/// An answer, whole.
+/// A response, whole.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) head: Response<()>,
@@ -106,7 +106,7 @@ pub(crate) fn get(host: &str, path: &str) -> Request<()> {
     Request::get(format!("http://{host}{path}")).body(()).unwrap()
 }
 
-/// Reads an answer to its end.
+/// Reads a response to its end.
 pub(crate) async fn whole(answer: Response<RecvStream>) -> Result<Answer, h2::Error> {
     let (parts, mut stream) = answer.into_parts();
     let mut body = Vec::new();
@@ -149,7 +149,7 @@ pub(crate) fn goaway(mut bytes: &[u8]) -> Option<u32> {
     code
 }
 
-/// Everything that a connection says until it ends, while these bytes are sent to it.
+/// Sends these bytes and returns everything received until the connection closes.
 pub(crate) fn shout(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -198,17 +198,17 @@ impl Raw {
         self.until(&frame(6, 1, 0, b"all read"));
     }
 
-    /// Reads until these bytes were heard. False at the end of the connection.
+    /// Reads until these bytes were received. Returns false if the connection closes first.
     pub(crate) fn until(&mut self, bytes: &[u8]) -> bool {
         self.until_after(self.mark(), bytes)
     }
 
-    /// How much was heard so far.
+    /// The number of bytes received so far.
     pub(crate) fn mark(&self) -> usize {
         self.heard.len()
     }
 
-    /// The same among what was heard after a mark.
+    /// The same, among the bytes received after a mark.
     pub(crate) fn until_after(&mut self, from: usize, bytes: &[u8]) -> bool {
         let mut buffer = [0; 4096];
         while !self.heard[from..].windows(bytes.len()).any(|window| window == bytes) {
@@ -221,7 +221,7 @@ impl Raw {
         true
     }
 
-    /// Everything that the connection has said, at its end.
+    /// Reads until the connection closes, and returns everything received.
     pub(crate) fn rest(mut self) -> Vec<u8> {
         let _ = self.stream.read_to_end(&mut self.heard); // a reset is an end, too
         self.heard

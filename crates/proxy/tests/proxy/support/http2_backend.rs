@@ -37,7 +37,7 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    /// Answers with a body.
+    /// Responds with a body.
     pub(crate) fn answer(mut self, body: impl Into<Bytes>) {
         let mut answer = self.respond.send_response(Response::new(()), false).unwrap();
         answer.send_data(body.into(), true).unwrap();
@@ -67,7 +67,7 @@ impl Http2Backend {
         })
     }
 
-    /// Answers every request over TLS with its name.
+    /// Responds to every request over TLS with its name.
     pub(crate) fn over_tls(mut config: ServerConfig, name: &'static str) -> Http2Backend {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Http2Backend::handling_over_tls(config, move |asked| async move { asked.answer(name) })
@@ -121,7 +121,7 @@ impl Http2Backend {
         backend
     }
 
-    /// Answers every request with its name.
+    /// Responds to every request with its name.
     pub(crate) fn named(name: &'static str) -> Http2Backend {
         Http2Backend::handling(&Builder::new(), move |asked| async move { asked.answer(name) })
     }

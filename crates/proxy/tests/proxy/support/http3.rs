@@ -20,20 +20,20 @@ pub(crate) use self::bare::{Bare, Dialogue, frame, section};
 
 type Requests = h3::client::SendRequest<h3_quinn::OpenStreams, Bytes>;
 
-/// How much of an answer the client takes without reading it, in bytes.
+/// How much of a response the client takes without reading it, in bytes.
 pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
 
-/// How long a client is silent before it says that it lives.
+/// The client's keepalive interval.
 const KEEP_ALIVE: Duration = Duration::from_millis(20);
 
-/// What a client is like.
+/// Client settings.
 #[derive(Clone, Copy)]
 pub(crate) struct Settings {
-    /// How long it is silent before it says that it lives, if it ever says so.
+    /// The keepalive interval, if any.
     pub(crate) keep_alive: Option<Duration>,
-    /// How large a section of fields it takes.
+    /// The maximum field section size.
     pub(crate) fields: u64,
-    /// How many streams of one direction the server may open.
+    /// How many unidirectional streams the server may open.
     pub(crate) one_way: u32,
 }
 
@@ -57,7 +57,7 @@ impl std::ops::Deref for Http3 {
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -169,7 +169,7 @@ impl Http3 {
         Bare { runtime, endpoint, quic }
     }
 
-    /// The answer to a request with a body and trailers.
+    /// The response to a request with a body and trailers.
     pub(crate) fn exchange(
         &self,
         request: Request<()>,

@@ -1,4 +1,4 @@
-//! Models in a few words.
+//! Builders for test models.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -36,7 +36,7 @@ pub(crate) fn origin(kind: &str, name: &str) -> Origin {
     Origin { kind: kind.into(), namespace: "default".into(), name: name.into() }
 }
 
-/// The protocol of requests to a backend: those whose name ends in `-h2c` speak that.
+/// The protocol of a backend: HTTP/2 if its name ends in `-h2c`.
 pub(crate) fn requests(name: &str) -> UpstreamProtocol {
     if name.ends_with("-h2c") { UpstreamProtocol::Http2 } else { UpstreamProtocol::Http1 }
 }
@@ -46,7 +46,7 @@ pub(crate) fn cluster_key(name: &str, protocol: UpstreamProtocol) -> ClusterKey 
     ClusterKey { endpoints: EndpointsKey { origin: origin("Service", name), port: 80, transport }, protocol }
 }
 
-/// A route below HTTP, younger than those before it in the alphabet, to backends with weights.
+/// A route at L4, younger than those before it in the alphabet, to backends with weights.
 pub(crate) fn l4_route(
     name: &str,
     hostnames: &[&str],
@@ -200,7 +200,7 @@ impl Gateway {
         self
     }
 
-    /// A listener below HTTP.
+    /// A listener at L4.
     pub(crate) fn below(self, hostname: &str, protocol: ListenerProtocol) -> Gateway {
         let mut gateway = self.listener(hostname, protocol, Rules::new());
         Arc::make_mut(gateway.listeners.last_mut().unwrap()).routes = Default::default();
@@ -233,7 +233,7 @@ impl Gateway {
         self
     }
 
-    /// What the last listener shows to backends.
+    /// Sets the last listener's client certificate for backends.
     pub(crate) fn client_certificate(mut self, certificate: Arc<Certificate>) -> Gateway {
         let last = Arc::make_mut(self.listeners.last_mut().unwrap());
         last.client_certificate = Some(certificate);
@@ -293,7 +293,7 @@ impl Gateway {
     }
 }
 
-/// TLS to `name`, trusting what an authority issues.
+/// Backend TLS with this server name, trusting this CA.
 pub(crate) fn upstream_tls(authority: &Authority, name: &str) -> UpstreamTls {
     UpstreamTls {
         origin: origin("BackendTLSPolicy", "policy"),

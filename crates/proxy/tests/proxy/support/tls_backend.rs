@@ -15,7 +15,7 @@ use super::PATIENCE;
 use super::client::Client;
 use super::tls::Authority;
 
-/// A backend that answers every request, which has no body, with its name.
+/// A backend that responds to every request, which has no body, with its name.
 pub(crate) struct TlsBackend {
     pub(crate) address: SocketAddr,
     seen: Receiver<Result<Handshake, String>>,

@@ -31,7 +31,7 @@ impl Bare {
         dialogue
     }
 
-    /// Sends bytes on a stream whose answer nobody reads.
+    /// Sends bytes on a stream whose response nobody reads.
     pub(crate) fn unread(&self, bytes: &[u8]) -> (quinn::SendStream, quinn::RecvStream) {
         self.run(async {
             let (mut send, receive) = self.quic.open_bi().await.unwrap();

@@ -1,4 +1,4 @@
-//! Who gets in over QUIC, by which listener, and how connections end.
+//! QUIC handshakes: listener selection, client certificates, and how connections close.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn rules() -> Rules {
     Rules::new().to("/", "web")
 }
 
-/// What an attempt to get in ends with: the code with which the server closed, if it did.
+/// Tries to connect, and returns the error code with which the server closed, if it did.
 fn refusal(connected: Result<Http3, ConnectionError>) -> Option<u64> {
     let error = match connected {
         Ok(client) => client.end(), // with TLS 1.3 a client is told only after its own handshake
@@ -81,7 +81,7 @@ fn an_unknown_server_name_is_refused() {
 
 /// Where the socket has every address of the machine, too: clients take no packets from another (RFC 9000 §9).
 #[test]
-fn answers_come_from_the_address_that_was_asked() {
+fn responses_come_from_the_address_that_the_client_used() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
     for (any, asked) in [("0.0.0.0", "127.0.0.2"), ("::", "::1")] {
         let running = Running::start(&gateway(&authority, &backend).at_any(any.parse().unwrap()));
@@ -124,7 +124,7 @@ fn guarded(name: &str, server: &Authority, by: &Authority) -> ListenerProtocol {
 }
 
 #[test]
-fn a_guarded_listener_lets_in_whom_it_would_over_tcp() {
+fn mtls_accepts_the_same_clients_as_over_tcp() {
     let backend = Backend::named("web");
     let (server, one, other) = (Authority::new(), Authority::new(), Authority::new());
     let listener = guarded("a.test", &server, &one);
@@ -147,9 +147,9 @@ fn a_guarded_listener_lets_in_whom_it_would_over_tcp() {
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
 
-/// What an authority has vouched for ends with it, and comes in no more.
+/// Removing a CA closes the connections that it validated, and rejects new ones.
 #[test]
-fn a_client_goes_with_its_authority() {
+fn removing_a_ca_closes_its_connections() {
     let backend = Backend::named("web");
     let (server, one, other) = (Authority::new(), Authority::new(), Authority::new());
     let by = |authority| {
@@ -190,9 +190,9 @@ fn sessions_resume_where_they_began_and_carry_no_early_data() {
     assert_eq!(refusal(refused), Some(certificate_required));
 }
 
-/// RFC 9114 §5.2: the client is told to go elsewhere, what runs is answered, then the connection closes.
+/// RFC 9114 §5.2: the client gets GOAWAY, in-flight requests finish, and then the connection closes.
 #[test]
-fn a_drained_connection_answers_what_runs_and_closes() {
+fn a_draining_connection_finishes_its_requests_and_closes() {
     let (backend, go) = Backend::late();
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
@@ -213,7 +213,7 @@ fn a_drained_connection_answers_what_runs_and_closes() {
     assert!(draining.join().unwrap().0, "nothing had to be cut");
 }
 
-/// A request whose answer was cut off is over, though nobody will say that the answer has arrived.
+/// A request whose response was reset is finished, although its data is never acknowledged.
 #[test]
 fn a_stream_that_was_reset_holds_no_connection() {
     let backend = Backend::scripted(|connection| {
@@ -273,7 +273,7 @@ fn a_listener_that_comes_back_is_served_at_once() {
     });
 }
 
-/// A change elsewhere is no reason to go.
+/// An unrelated configuration change does not close the connection.
 #[test]
 fn connections_outlive_changes_that_are_not_about_them() {
     let (backend, authority) = (Backend::named("web"), Authority::new());

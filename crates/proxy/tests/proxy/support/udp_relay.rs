@@ -1,4 +1,4 @@
-//! A way between a client and a server on which a test holds up what the client says.
+//! A UDP relay that lets a test delay the client's datagrams.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use super::PATIENCE;
 
-/// A datagram is at most as large.
+/// The maximum datagram size.
 const DATAGRAM: usize = 2048;
 
-/// Such a way.
-pub(crate) struct Strait {
+/// The relay.
+pub(crate) struct UdpRelay {
     /// What the client connects to.
     pub(crate) address: SocketAddr,
     passes: Sender<usize>,
@@ -19,9 +19,9 @@ pub(crate) struct Strait {
     server: Arc<UdpSocket>,
 }
 
-impl Strait {
-    /// To a server; as many of the client's datagrams pass. What the server says passes always.
-    pub(crate) fn to(server: SocketAddr, passing: usize) -> Strait {
+impl UdpRelay {
+    /// Relays to `server`, letting this many client datagrams through. The server's datagrams always pass.
+    pub(crate) fn to(server: SocketAddr, passing: usize) -> UdpRelay {
         let client = Arc::new(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
         let towards = Arc::new(UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
         towards.connect(server).unwrap();
@@ -33,7 +33,7 @@ impl Strait {
         std::thread::spawn(move || forth((&from, &to), &may_pass, &notes, &holds));
         let from = Arc::clone(&towards);
         std::thread::spawn(move || back(&from, &client));
-        Strait { address, passes, passed, held, server: towards }
+        UdpRelay { address, passes, passed, held, server: towards }
     }
 
     /// The next datagram that has passed, once more.
@@ -46,7 +46,7 @@ impl Strait {
         self.held.recv_timeout(PATIENCE).unwrap()
     }
 
-    /// Says a datagram to the server in the client's place.
+    /// Sends a datagram to the server from the client's address.
     pub(crate) fn say(&self, datagram: &[u8]) {
         self.server.send(datagram).unwrap();
     }
