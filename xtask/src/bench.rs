@@ -2,7 +2,7 @@
 //! cluster.
 //!
 //! Read in this order: [`scenarios`] (what is measured, described with the types in [`case`]), [`runner`] (the
-//! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`] (the report).
+//! order of runs), [`workload`] (the workloads), [`outcome`] (the results), [`page`] and [`report`] (the output).
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`] and [`fleet`] are separate benchmarks without
 //! peers.
 
@@ -18,6 +18,7 @@ mod outcome;
 mod page;
 mod peers;
 mod record;
+mod report;
 mod runner;
 mod scenarios;
 mod server;

@@ -37,7 +37,7 @@ impl Metric {
             Metric::Cpu => "CPU µs",
             Metric::User => "user µs",
             Metric::System => "system µs",
-            Metric::Rate => "per second",
+            Metric::Rate => "requests/s",
             Metric::Busy => "% of a core",
             Metric::Mean => "mean ms",
             Metric::P50 => "p50 ms",
@@ -45,11 +45,11 @@ impl Metric {
             Metric::P999 => "p99.9 ms",
             Metric::Longest => "longest ms",
             Metric::Start => "s to ready",
-            Metric::Connection => "KB a connection",
+            Metric::Connection => "KB per connection",
             Metric::Resident => "RSS MB",
             Metric::Growth => "% late growth",
             Metric::Changes => "changes served",
-            Metric::Wrong => "wrong answers",
+            Metric::Wrong => "wrong responses",
         }
     }
 

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::harness::{source, write};
 use super::outcome::Outcome;
-use super::{page, scenarios};
+use super::{report, scenarios};
 use crate::process::{self, Failure};
 
 const RESULTS: &str = "results.json";
@@ -22,7 +22,7 @@ pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
 /// Writes `docs/internals/performance.md` from what is recorded.
 pub(crate) fn write_page() -> Result<(), Failure> {
     let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
-    write(process::root().join(PAGE), page::whole(&recorded)).map(drop)
+    write(process::root().join(PAGE), report::render(&recorded)).map(drop)
 }
 
 fn merged(recorded: &[Outcome], new: &Outcome) -> Vec<Outcome> {
@@ -49,7 +49,7 @@ mod tests {
     fn the_page_is_what_the_results_render_to() {
         let recorded: Vec<Outcome> = read_json(&source(RESULTS)).unwrap();
         let written = std::fs::read_to_string(process::root().join(PAGE)).unwrap();
-        assert!(written == page::whole(&recorded), "{PAGE} is stale: run `cargo xtask docs`");
+        assert!(written == report::render(&recorded), "{PAGE} is stale: run `cargo xtask docs`");
     }
 
     #[test]

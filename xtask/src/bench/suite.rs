@@ -72,7 +72,9 @@ impl Suite {
         println!("{}", page::targets(&outcomes));
         match outcomes.iter().flat_map(|outcome| &outcome.cases).filter(|case| !case.passes()).count() {
             0 => Ok(()),
-            cases => Err(Failure::Other(format!("cases that missed a target, were void or failed: {cases}"))),
+            cases => {
+                Err(Failure::Other(format!("cases that missed a target, were invalid or failed: {cases}")))
+            }
         }
     }
 

@@ -14,18 +14,18 @@ pub(super) fn churn() -> Scenario {
         |name, others| among(name, others, Workload::Changes).at_most(Mean, 2.0).at_most(Longest, 10.0);
     Scenario {
         name: "churn",
-        about: "A route in a file of its own changes, and its answers tell its version; none may fail or go back to an older one.\n\
-                Times run from the file's rename to the first new answer, so they include the 0.5 ms for which the watcher\n\
-                waits for further events. \"An hour's worth\" is 12,000 changes in a minute under 5,000 requests a second, each of\n\
-                which also replaces a route, host, Service and EndpointSlice with ones of new names; late growth is that of RSS\n\
-                over the second half. Changes that come faster than they are taken in are served as one.",
+        about: "Hot reload of one route in its own file. Responses carry the route's version; none may fail or revert to an older\n\
+                one. Times run from the file's rename to the first new response, including the watcher's 0.5 ms debounce.\n\
+                Changes that arrive faster than they are applied are coalesced.\n\n\
+                \"Endurance\" is 12,000 changes in a minute under 5,000 requests per second. Each also replaces a route, host,\n\
+                Service and EndpointSlice with newly named ones. Late growth is RSS growth in the second half.",
         cases: vec![
             timed("one change, no other routes", 0),
             timed("one change among 10,000", 10_000).quick(),
             among("every 5 ms among 10,000, saturated", 10_000, Workload::Churn).quick(),
             // A small leak shows sooner in a small process.
-            among("an hour's worth, no other routes", 0, Workload::Endurance).at_most(Growth, 2.0),
-            among("an hour's worth among 10,000", 10_000, Workload::Endurance)
+            among("endurance, no other routes", 0, Workload::Endurance).at_most(Growth, 2.0),
+            among("endurance among 10,000", 10_000, Workload::Endurance)
                 .at_most(Growth, 2.0)
                 .at_most(Resident, RESIDENT_AT_10_000),
         ],
@@ -36,8 +36,8 @@ pub(super) fn start() -> Scenario {
     let case = Case::new("5,000 routes", HTTP1.routed(Services(5000)), Workload::Cold);
     Scenario {
         name: "start",
-        about: "From the start of the process, on one core, until `/readyz` answers 200; each route has a host, a Service and an\n\
-                EndpointSlice. Then 100 routes are asked for at once, the last first: none may be missing.",
+        about: "Time from process start, on one core, until `/readyz` returns 200. Each route has a host, a Service and an\n\
+                EndpointSlice. Then 100 routes are requested at once, last first, and all must respond.",
         cases: vec![case.at_most(Start, 1.0).at_most(Wrong, 0.0).quick()],
     }
 }
@@ -50,9 +50,8 @@ pub(super) fn control() -> Scenario {
     };
     Scenario {
         name: "control",
-        about: "2,500 ListenerSets on one port, each with a host, a certificate and 16 routes: 40,000 routes. Handshakes are for all\n\
-                hosts in random order; that they cost what they do with one shows that choosing by name does not grow. A change\n\
-                is timed as in `churn`; [instructions.md](instructions.md) judges its work.",
+        about: "2,500 ListenerSets on one port, each with a host, a certificate and 16 routes: 40,000 routes. Handshakes use all\n\
+                hosts in random order, to show that SNI lookup does not slow down. A change is timed as in `churn`.",
         cases: vec![
             among("handshakes", Workload::Client(Connections::New))
                 .at_most_times(Cpu, 1.1, ONE)
@@ -66,8 +65,8 @@ pub(super) fn control() -> Scenario {
 pub(super) fn at_rest() -> Scenario {
     Scenario {
         name: "at-rest",
-        about: "Controller and data plane in one process, in a cluster with a real API server, for 20 seconds after all statuses are\n\
-                written. Each route has a Service and an EndpointSlice with one endpoint, which is all that Portcullis sees of a pod.",
+        about: "An idle embedded controller with a real API server, for 20 seconds after all statuses are written. Each route has\n\
+                a Service and an EndpointSlice with one endpoint.",
         cases: vec![
             Case::new("5,000 routes", HTTP1, Workload::Rest(5000))
                 .at_most(Resident, 120.0)

@@ -26,8 +26,8 @@ pub(super) fn http1() -> Scenario {
     let posts = SIZES.map(|(size, upload)| (format!("POST {size}"), Site { upload, ..HTTP1 }));
     let bodies = gets.into_iter().skip(1).chain(posts);
     cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).beside_peers()));
-    let about = "HTTP/1.1 on 64 kept connections, at saturation by wrk. The two fixed rates are shares of what wrk gets from the\n\
-                 slowest proxy of their table, with answers of 12 bytes.";
+    let about = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
+                of the slowest proxy's maximum rate.";
     Scenario { name: "http1", about, cases }
 }
 
@@ -38,9 +38,9 @@ fn streams(name: &str, site: Site) -> Case {
 pub(super) fn http2() -> Scenario {
     Scenario {
         name: "http2",
-        about: "100 streams on one connection, by h2load; HTTP/1.1 to the backend.",
+        about: "100 streams on one connection, from h2load. The backend uses HTTP/1.1.",
         cases: vec![
-            streams("in clear", Site::of(Protocol::Http2)),
+            streams("plaintext", Site::of(Protocol::Http2)),
             streams("over TLS", HTTP2_OVER_TLS).quick(),
         ],
     }
@@ -49,13 +49,13 @@ pub(super) fn http2() -> Scenario {
 pub(super) fn grpc() -> Scenario {
     Scenario {
         name: "grpc",
-        about: "Calls of 12 bytes each way, 100 at a time on one connection, by h2load; HTTP/2 in clear on both sides.",
+        about: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
         cases: vec![streams("unary", Site::of(Protocol::Grpc)).quick()],
     }
 }
 
 pub(super) fn http3() -> Scenario {
-    const HTTP2: &str = "our HTTP/2 over TLS";
+    const HTTP2: &str = "Portcullis, HTTP/2 over TLS";
     let case = Case::new(
         "GET 12 B",
         Site::of(Protocol::Http3).secured(Key::P256),
@@ -67,7 +67,7 @@ pub(super) fn http3() -> Scenario {
     .at_most_times(Cpu, 1.5, HTTP2);
     Scenario {
         name: "http3",
-        about: "64 requests at a time over 16 connections, by quic-go. Debian's nginx and HAProxy have no HTTP/3.",
+        about: "64 concurrent requests on 16 connections, from quic-go. Debian's nginx and HAProxy have no HTTP/3.",
         cases: vec![case.quick()],
     }
 }

@@ -28,8 +28,8 @@ pub(super) fn routes() -> Scenario {
     };
     Scenario {
         name: "routes",
-        about: "An HTTPRoute for each prefix, host, header value or expression; wrk spreads its requests over all in random order.\n\
-                \"One route\" is Portcullis with a single route that takes the same requests.",
+        about: "One HTTPRoute per prefix, host, header value or expression. wrk requests all of them in random order.\n\
+                \"One route\" is Portcullis with a single route that matches the same requests.",
         cases: vec![
             case("100 prefixes", Routes::Prefixes(100)),
             case("1,000 prefixes", Routes::Prefixes(1000)),
@@ -43,11 +43,11 @@ pub(super) fn routes() -> Scenario {
 
 pub(super) fn envoy_routes() -> Scenario {
     let mut case = table("10,000 prefixes", Routes::PackedPrefixes(10_000));
-    (case.subject.label, case.subject.proxy) = ("Envoy, steered", Proxy::ManagedEnvoy);
+    (case.subject.label, case.subject.proxy) = ("managed Envoy", Proxy::ManagedEnvoy);
     Scenario {
         name: "envoy-routes",
-        about: "What a large host costs an Envoy that `portcullis run --envoy` configures: 625 routes of 16 rules beside one route.\n\
-                CPU and memory are those of both programs.",
+        about: "Envoy under `portcullis run --envoy`, with 625 routes of 16 rules on one host, compared with one route.\n\
+                CPU and memory are the sum of both processes.",
         cases: vec![beside_one(case).at_most_times(Cpu, 1.3, ONE).quick()],
     }
 }
