@@ -1,5 +1,6 @@
-# Controllers that serve no traffic themselves. Every one gives Portcullis's own
-# proxies what they serve, and one of them writes.
+# Controllers for fleets of native proxies. They serve no traffic: all replicas configure proxies, and the leader
+# writes statuses. No image is published: build one with image/Containerfile, and name it in `image` and `--image`
+# below.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -13,7 +14,7 @@ metadata:
   name: portcullis
   namespace: portcullis
 ---
-# Where proxies take their configuration from.
+# The xDS endpoint, where proxies get their configuration.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,4 @@
-# What the controller may do beyond rbac.yaml where fleets of proxies serve: make what they are made of, in the namespaces
-# of their Gateways.
+# Additional permissions for fleets: creating their objects in the Gateways' namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -20,12 +19,12 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create, delete, patch]
-  # By what the proxies of a fleet prove whose they are; they read no Secret themselves. Controllers tell each other in one
-  # what proxies refuse.
+  # The client certificates of fleets; proxies read no Secrets themselves. Controllers also share the proxies'
+  # rejections in a Secret.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, update]
-  # The addresses of Services that have ports of nodes.
+  # Node addresses, for NodePort Services.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, watch]

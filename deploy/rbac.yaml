@@ -3,7 +3,7 @@ kind: ClusterRole
 metadata:
   name: portcullis
 rules:
-  # What decides how traffic is served.
+  # The resources that configure routing.
   - apiGroups: [gateway.networking.k8s.io]
     resources:
       - backendtlspolicies
@@ -30,7 +30,7 @@ rules:
       - envoypatchpolicies
       - securitypolicies
     verbs: [list, watch]
-  # Of Secrets and ConfigMaps only those are read that something refers to; of the others, that they have changed.
+  # Only referenced Secrets and ConfigMaps are read. For the others, only metadata is watched.
   - apiGroups: [""]
     resources: [configmaps, namespaces, secrets, services]
     verbs: [get, list, watch]
@@ -40,15 +40,15 @@ rules:
   - apiGroups: [certificates.k8s.io]
     resources: [clustertrustbundles]
     verbs: [get, list, watch]
-  # In which zone the proxy is, for the endpoints that are meant for it.
+  # The node's zone, for topology-aware routing.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get]
-  # Which kinds are served, and in which version of the bundle.
+  # Which CRDs are installed, and their bundle version.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     verbs: [list, watch]
-  # What became of it.
+  # Statuses.
   - apiGroups: [gateway.networking.k8s.io]
     resources:
       - backendtlspolicies/status
@@ -70,7 +70,7 @@ rules:
       - envoyproxies/status
       - securitypolicies/status
     verbs: [update]
-  # A Service for each Gateway, by which clients in the cluster reach it. Server-side apply needs create and patch.
+  # A Service for each Gateway, so that clients in the cluster can reach it. Server-side apply needs create and patch.
   - apiGroups: [""]
     resources: [services]
     verbs: [create, delete, patch]
@@ -91,7 +91,7 @@ subjects:
     name: portcullis
     namespace: portcullis
 ---
-# Which of several controllers writes.
+# Leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

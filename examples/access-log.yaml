@@ -1,11 +1,11 @@
-# An access log in a form of one's own, as Envoy's command operators say it: a line for each request, to standard output.
+# A custom access log format with Envoy's command operators: one line per request, to standard output.
 #
 #   portcullis run examples/access-log.yaml --echo --port-offset 18000
 #
 #   $ curl -s http://localhost:18080/cart | grep service
 #     "service": "default/cart",
 #
-# The first terminal says: GET /cart 200 via http1:Service/default/cart:80
+# The first terminal prints: GET /cart 200 via http1:Service/default/cart:80
 
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass

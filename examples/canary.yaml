@@ -1,5 +1,5 @@
-# A canary: nine requests in ten to the version that is known to work, one to the next.
-# Change the weights while it runs; no connection notices.
+# A canary release: nine in ten requests go to the current version, and one to the next. Weights can be changed under
+# load.
 #
 #   portcullis run examples/canary.yaml --echo --port-offset 18000
 #

@@ -1,5 +1,5 @@
-# Several certificates: one per hostname, a wildcard, and for one hostname both an ECDSA and an RSA one, of
-# which the client gets what it can use.
+# Several certificates: one per hostname, a wildcard, and both ECDSA and RSA for one hostname. The client gets one
+# that it supports.
 #
 #   portcullis run examples/certificates.yaml --echo --port-offset 18000
 #

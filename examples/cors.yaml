@@ -1,4 +1,4 @@
-# CORS: pages of other origins may use the route; browsers' preflight requests never reach the backend.
+# CORS: pages from other origins may use the route. Preflight requests never reach the backend.
 #
 #   portcullis run examples/cors.yaml --echo --port-offset 18000
 #

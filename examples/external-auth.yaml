@@ -1,5 +1,5 @@
-# External authorisation: nothing reaches the backend before a service has agreed. The service of --echo agrees to
-# everything unless the request's own query tells it not to.
+# External authorization: a request is forwarded only after a service has allowed it. The --echo server allows
+# everything unless the request's query tells it otherwise.
 #
 #   portcullis run examples/external-auth.yaml --echo --port-offset 18000
 #

@@ -1,5 +1,5 @@
-# gRPC: calls by service, method and metadata, with a change of metadata on the way. Backends are spoken to over HTTP/2;
-# here they have no endpoints, so that the gateway answers itself, with a gRPC status.
+# gRPC: calls are matched by service, method and metadata, and a filter changes the metadata. The backends here have
+# no endpoints, so the proxy responds itself, with a gRPC status.
 #
 #   portcullis run examples/grpc.yaml --port-offset 18000
 #

@@ -1,4 +1,4 @@
-# Headers set, added and removed, on the way to the backend and on the way back.
+# Setting, adding and removing request and response headers.
 #
 #   portcullis run examples/headers.yaml --echo --port-offset 18000
 #

@@ -1,4 +1,4 @@
-# Hostnames: an exact name wins over a wildcard, the longer wildcard over the shorter, any of them over none.
+# Hostname precedence: an exact name, then the longest wildcard, then a route without a hostname.
 #
 #   portcullis run examples/hostnames.yaml --echo --port-offset 18000
 #

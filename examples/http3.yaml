@@ -1,4 +1,4 @@
-# HTTP/3 beside HTTP/1.1 and HTTP/2, at the same port number: answers over TCP say where it is.
+# HTTP/3 on the same port number as HTTP/1.1 and HTTP/2. Responses over TCP advertise it with Alt-Svc.
 #
 #   portcullis run examples/http3.yaml --echo --port-offset 18000
 #
@@ -7,7 +7,7 @@
 #   $ curl -si --cacert examples/ca.pem https://blue.localhost:18443/ | grep -i '^alt-svc'
 #   alt-svc: h3=":18443"; ma=86400
 #
-# A curl that has HTTP/3 is served by it with --http3-only.
+# If your curl supports HTTP/3, try --http3-only.
 
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass

@@ -1,6 +1,6 @@
-# Filters of a listener: a service is asked about every request before a rule is looked for, and what it says of the client
-# decides which rule takes the request. The service of --echo agrees to everything unless the request's own query tells it not
-# to, and says nothing of tenants; what would be of one that does, `portcullis explain` tells with --granted 'x-tenant: gold'.
+# Listener filters: a service authorizes every request before route matching, and the headers that it sets select the
+# rule. The --echo server allows everything unless the request's query tells it otherwise, and sets no tenant. To
+# simulate a service that does, run `portcullis explain` with --granted 'x-tenant: gold'.
 #
 #   portcullis run examples/listener-filters.yaml --echo --port-offset 18000
 #

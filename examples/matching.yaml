@@ -1,5 +1,5 @@
-# What a rule can ask of a request: path, headers, query parameters, method. All conditions of one match
-# must hold; any match of a rule suffices. The most specific match wins, wherever it stands in the file.
+# Matching by path, headers, query parameters and method. All conditions of a match must hold, and any match of a rule
+# is enough. The most specific match wins, wherever it is in the file.
 #
 #   portcullis run examples/matching.yaml --echo --port-offset 18000
 #

@@ -1,4 +1,4 @@
-# Mirroring: a copy of every request goes to the next version too, and its answers are dropped.
+# Mirroring: the next version gets a copy of every request, and its responses are discarded.
 #
 #   portcullis run examples/mirror.yaml --echo --port-offset 18000
 #

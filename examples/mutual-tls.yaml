@@ -1,5 +1,5 @@
-# TLS both ways between two Gateways: the edge encrypts again for what lies behind it and shows a certificate of its own,
-# which the inner Gateway demands of its clients and tells its backends of.
+# mTLS between two Gateways: the edge Gateway re-encrypts and presents a client certificate. The inner Gateway
+# requires it and passes its details to the backend.
 #
 #   portcullis run examples/mutual-tls.yaml --echo --port-offset 18000
 #

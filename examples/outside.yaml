@@ -1,5 +1,5 @@
-# A server outside any cluster, named by a Backend. (An EndpointSlice for a Service without a selector does
-# as well, and is understood by every implementation.)
+# A server outside any cluster, defined by a Backend. An EndpointSlice for a Service without a selector also works,
+# with every implementation.
 #
 #   portcullis echo 127.0.0.1:18999
 #   portcullis run examples/outside.yaml --port-offset 18000

@@ -1,4 +1,4 @@
-# Everything in clear is sent to HTTPS; only the HTTPS listener leads to the Service.
+# All plaintext requests are redirected to HTTPS. Only the HTTPS listener routes to the Service.
 #
 #   portcullis run examples/redirect-to-https.yaml --echo --port-offset 18000
 #

@@ -1,5 +1,5 @@
-# A backend in another namespace needs that namespace's permission: a ReferenceGrant. Without one the
-# answer is 500, whether or not the Service exists.
+# A backend in another namespace needs a ReferenceGrant in that namespace. Without one the response is 500, whether or
+# not the Service exists.
 #
 #   portcullis run examples/reference-grant.yaml --echo --port-offset 18000
 #

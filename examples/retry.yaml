@@ -1,4 +1,4 @@
-# Retries: answers with some statuses are not taken for the last word. The backend of --echo fails when asked to.
+# Retries on certain response statuses. The --echo server fails on request.
 #
 #   portcullis run examples/retry.yaml --echo --port-offset 18000
 #

@@ -1,4 +1,4 @@
-# Rewriting: the backend sees another path or another host than the client asked for.
+# URL rewrites: the backend sees a different path or host than the client sent.
 #
 #   portcullis run examples/rewrite.yaml --echo --port-offset 18000
 #

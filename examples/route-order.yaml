@@ -1,5 +1,5 @@
-# Rules in the order in which they are written, instead of the most specific one first. Between routes the older one comes
-# first, then the one that is first by name. Hostnames still come before all: the more specific one has its requests.
+# Rules are matched in the order written, instead of most specific first. Routes are ordered by age, then by name.
+# Hostname precedence still comes first.
 #
 #   portcullis run examples/route-order.yaml --echo --port-offset 18000
 #

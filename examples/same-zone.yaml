@@ -1,5 +1,5 @@
-# Endpoints of the proxy's own zone are preferred, and one that is terminating gets nothing new. In a cluster the zone is
-# that of the node, and EndpointSlices are written by Kubernetes.
+# Topology-aware routing: endpoints in the proxy's zone are preferred, and a terminating endpoint gets no new
+# requests. In a cluster, the zone is the node's and Kubernetes writes the EndpointSlices.
 #
 #   portcullis run examples/same-zone.yaml --zone a --port-offset 18000
 #

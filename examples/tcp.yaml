@@ -1,4 +1,4 @@
-# TCP: connections are passed on as they are, by weight. Behind --echo stands HTTP, which is as good as any protocol.
+# TCP: connections are forwarded unchanged, by weight. The --echo server happens to use HTTP; any protocol works.
 #
 #   portcullis run examples/tcp.yaml --echo --port-offset 18000
 #
@@ -34,7 +34,7 @@ spec:
     - backendRefs:
         - name: primary
           port: 5432
-        # Nothing for now; with a weight of 1 every second connection.
+        # No traffic yet. With a weight of 1 it would get every second connection.
         - name: replica
           port: 5432
           weight: 0

@@ -1,5 +1,4 @@
-# Timeouts: how long a request may take, to the end of its answer. The backend of --echo takes its time
-# when asked for a delay.
+# Timeouts: how long a request may take, up to the end of the response. The --echo server delays on request.
 #
 #   portcullis run examples/timeouts.yaml --echo --port-offset 18000
 #

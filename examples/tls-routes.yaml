@@ -1,5 +1,5 @@
-# TLS by server name, both ways on one port: one name's connections are passed through as they are, for the backend
-# to end TLS, and the other's end here, with what is inside passed on.
+# TLS routing by SNI, with both modes on one port: one name is passed through to the backend, and the other is
+# terminated here and forwarded in plaintext.
 #
 #   portcullis run examples/tls-routes.yaml --echo --port-offset 18000
 #
@@ -70,7 +70,7 @@ spec:
           kind: Backend
           name: inner
 ---
-# What ends TLS for blue.localhost: here it is another Gateway of the same process.
+# The backend that terminates TLS for blue.localhost. Here it is another Gateway in the same process.
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: Backend
 metadata:

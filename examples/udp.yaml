@@ -1,5 +1,5 @@
-# UDP: all that a client says goes to one endpoint, and its answers come from where it asked. Behind --echo everything is
-# said back.
+# UDP: all datagrams from a client go to one endpoint, and replies come from the address that the client sent to. The
+# --echo server returns each datagram.
 #
 #   portcullis run examples/udp.yaml --echo --port-offset 18000
 #

@@ -1,10 +1,11 @@
-# In the place of ../controller.yaml: one controller that serves traffic itself, on the network of its node.
+# Alternative to ../controller.yaml: one controller that serves traffic itself, on the host network. No image is
+# published: build one with ../image/Containerfile, and name it in `image` below.
 apiVersion: v1
 kind: Namespace
 metadata:
   name: portcullis
   labels:
-    # The controller serves on the network of its node.
+    # Needed for the host network.
     pod-security.kubernetes.io/enforce: privileged
 ---
 apiVersion: v1
@@ -22,7 +23,7 @@ metadata:
     app.kubernetes.io/name: portcullis
 spec:
   replicas: 1
-  # Two processes cannot have one port of one node.
+  # Two pods cannot bind the same host port.
   strategy:
     type: Recreate
   selector:

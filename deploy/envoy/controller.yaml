@@ -1,5 +1,5 @@
-# In the place of ../controller.yaml: controllers that serve no traffic themselves. Every one gives Envoys what they
-# serve, and one of them writes.
+# Alternative to ../controller.yaml: controllers for fleets of Envoys. No image is published: build one with
+# ../image/Containerfile, and name it in `image` and `--image` below.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -13,7 +13,7 @@ metadata:
   name: portcullis
   namespace: portcullis
 ---
-# Where Envoys take their configuration from.
+# The xDS endpoint, where proxies get their configuration.
 apiVersion: v1
 kind: Service
 metadata:

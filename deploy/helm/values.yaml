@@ -1,42 +1,42 @@
-# What serves: "fleet" gives each Gateway proxies of its own, in pods of its namespace; "embedded" serves from the
-# controller, on the network of its node.
+# "fleet" gives each Gateway its own proxy pods, in its namespace. "embedded" serves from the controller, on the host
+# network.
 dataPlane: fleet
 
 image:
+  # No image is published: build one with deploy/image/Containerfile, and push it to your registry.
   repository: portcullis
-  # The chart's appVersion, if it is empty.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # Kubernetes' own choice, if it is empty.
+  # Defaults to Kubernetes' default.
   pullPolicy: ""
 imagePullSecrets: []
 
-# Controllers. One of them writes; the others take its place when it ends. Where the controller serves (embedded), two
-# cannot have one port of one node: there is one.
+# Controller replicas, with leader election. Embedded mode always has one, because it binds host ports.
 replicas: 2
 
-# The GatewayClasses to make.
+# The GatewayClass to create.
 gatewayClass:
   create: true
-  # portcullis-envoy for fleets of Envoys, else portcullis, if it is empty.
+  # Defaults to portcullis-envoy for fleets of Envoys, and otherwise to portcullis.
   name: ""
   # Default parameters for its Gateways: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: ..., name: ...}
   parametersRef: {}
 
 fleet:
-  # Which proxies: "envoy", or "native", which are Portcullis's own.
+  # "envoy", or "native" for Portcullis's own proxy.
   engine: envoy
-  # The image of Envoy, unless an EnvoyProxy names another; the one that Portcullis is tested with, if it is empty.
+  # Defaults to the version that Portcullis is tested with. An EnvoyProxy can override it.
   envoyImage: ""
-  # The port at which proxies take their configuration.
+  # The port on which proxies get their configuration.
   xdsPort: 18000
-  # Where proxies reach the controllers, as HOST:PORT; the release's own Service, if it is empty.
+  # Where proxies reach the controllers, as HOST:PORT. Defaults to the release's Service.
   xdsAddress: ""
 
 embedded:
-  # Networks from which each Gateway gets an address of its own: [192.0.2.0/28]. The node's addresses, if it is empty.
+  # CIDRs from which each Gateway gets its own address, such as [192.0.2.0/28]. Defaults to the node's addresses.
   addressPool: []
 
-# More arguments of `portcullis controller`.
+# Additional arguments for `portcullis controller`.
 extraArgs: []
 extraEnv: []
 
@@ -52,6 +52,6 @@ affinity: {}
 topologySpreadConstraints: []
 priorityClassName: ""
 
-# Keeps a controller while nodes are drained; only for fleets.
+# Keeps a controller running while nodes are drained. Fleets only.
 podDisruptionBudget:
   create: false

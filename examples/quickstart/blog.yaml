@@ -1,4 +1,4 @@
-# The blog team's part: a listener of its own on the shared Gateway, and what it serves there.
+# The blog team's resources: its own listener on the shared Gateway, and its route.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# The platform team's part: which controller serves, and where it listens.
+# The platform team's resources: the GatewayClass and the shared Gateway.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,4 @@
-# The shop team's part: its routes and Services.
+# The shop team's resources: its routes and Services.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -18,7 +18,7 @@ spec:
   hostnames:
     - shop.localhost
   rules:
-    # One request in ten meets the next version.
+    # One request in ten goes to the next version.
     - matches:
         - path:
             type: PathPrefix
@@ -30,7 +30,7 @@ spec:
         - name: storefront-next
           port: 80
           weight: 1
-    # Those who ask for it always meet the next version.
+    # Requests with this header always go to the next version.
     - matches:
         - headers:
             - name: x-preview
@@ -38,7 +38,7 @@ spec:
       backendRefs:
         - name: storefront-next
           port: 80
-    # The API does not know its prefix.
+    # The prefix is removed before the request reaches the API.
     - matches:
         - path:
             type: PathPrefix
@@ -52,7 +52,7 @@ spec:
       backendRefs:
         - name: api
           port: 8080
-    # What moved.
+    # Redirect the old URLs.
     - matches:
         - path:
             type: PathPrefix

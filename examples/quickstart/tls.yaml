@@ -1,4 +1,5 @@
-# For shop.localhost, signed by examples/ca.pem, valid until 2125. Its key is public: for first tries only.
+# A certificate for shop.localhost, signed by examples/ca.pem and valid until 2125. Its key is public: never use it in
+# production.
 apiVersion: v1
 kind: Secret
 metadata:

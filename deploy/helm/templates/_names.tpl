@@ -1,9 +1,9 @@
-{{/* What all objects of a release are called. */}}
+{{/* The name of the release's objects. */}}
 {{- define "portcullis.name" -}}
 {{ .Release.Name | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
-{{/* What objects of the whole cluster are called: two releases of one name in two namespaces are told apart. */}}
+{{/* The name of cluster-scoped objects. It differs between releases of the same name in different namespaces. */}}
 {{- define "portcullis.clusterName" -}}
 {{- if eq .Release.Name .Release.Namespace }}{{ include "portcullis.name" . }}{{ else }}{{ .Release.Namespace }}-{{ include "portcullis.name" . }}{{ end }}
 {{- end }}
@@ -26,12 +26,12 @@
 {{- .Values.gatewayClass.name | default $default }}
 {{- end }}
 
-{{/* What tells the pods of this release. */}}
+{{/* Selector labels. */}}
 {{- define "portcullis.selector" -}}
 app.kubernetes.io/name: {{ include "portcullis.name" . }}
 {{- end }}
 
-{{/* What tells the objects of this release. */}}
+{{/* Common labels. */}}
 {{- define "portcullis.labels" -}}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
@@ -39,7 +39,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
 
-{{/* The account that rights are given to. */}}
+{{/* The subject of role bindings. */}}
 {{- define "portcullis.subjects" -}}
 subjects:
   - kind: ServiceAccount
@@ -47,7 +47,7 @@ subjects:
     namespace: {{ .Release.Namespace }}
 {{- end }}
 
-{{/* The controller's arguments. Names that its options have as defaults are left out. */}}
+{{/* The controller's arguments. Options at their default values are omitted. */}}
 {{- define "portcullis.arguments" -}}
 {{- $name := include "portcullis.name" . }}
 {{- $arguments := list "controller" }}

@@ -12,7 +12,7 @@ spec:
   replicas: {{ .Values.replicas }}
   {{- else }}
   replicas: 1
-  # Two processes cannot have one port of one node.
+  # Two pods cannot bind the same host port.
   strategy:
     type: Recreate
   {{- end }}

@@ -1,5 +1,5 @@
 {{- if include "portcullis.isFleet" . }}
-# Where proxies take their configuration from.
+# The xDS endpoint, where proxies get their configuration.
 apiVersion: v1
 kind: Service
 metadata:

@@ -220,8 +220,9 @@ fn report_flags(report: &Path) -> Vec<String> {
         format!("-report-output={}", report.display()),
         "-organization=portcullis".to_owned(),
         "-project=portcullis".to_owned(),
-        "-url=https://portcullis.dev".to_owned(),
+        // The suite requires a URL and a contact, and the project has neither. `.invalid` never resolves (RFC 2606).
+        "-url=https://portcullis.invalid".to_owned(),
         concat!("-version=v", env!("CARGO_PKG_VERSION")).to_owned(),
-        "-contact=https://portcullis.dev".to_owned(),
+        "-contact=none".to_owned(),
     ]
 }
