@@ -26,7 +26,7 @@ fn follow(steps: &[Step], running: &Portcullis, whence: &str) {
 fn the_first_command_serves_and_its_curl_lines_answer_as_printed() {
     let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let readme = fs::read_to_string(program::root().join("README.md")).unwrap();
-    let first = readme.lines().find_map(|line| line.strip_prefix("cargo run --release -- ")).unwrap();
+    let first = readme.lines().find_map(|line| line.strip_prefix("cargo run -- ")).unwrap();
     let running = Portcullis::documented(first);
     let steps = transcript::steps(transcript::fenced(&readme, "<!-- test: readme -->"));
     follow(&steps, &running, "README.md");
