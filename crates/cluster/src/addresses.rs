@@ -1,16 +1,18 @@
-//! Where Gateways are reached: addresses of a pool, of the node, or of a Service in front of it.
+//! Gateway addresses: from an address pool, from the node, or from a Service in front of the node.
 //!
-//! [`Allotment`] gives each Gateway an address of its own from a [`Pool`], and is pure; [`follow_published`] tells
-//! what a Service's status says. Both answer with reports for the store.
+//! [`AddressAllocator`] assigns each Gateway its own address from an [`AddressPool`] and does no I/O.
+//! [`watch_published`] follows a Service's status. Both produce reports for the store.
 
-mod allotment;
+mod allocator;
+mod deprecated;
 mod node;
 mod pool;
 mod published;
 
-pub use allotment::{Allotment, shown};
-pub(crate) use allotment::{differences, is_ours};
+pub use allocator::{AddressAllocator, status_addresses};
+pub(crate) use allocator::{diff_reports, is_ours};
+pub use deprecated::*;
 pub use node::node_addresses;
-pub use pool::Pool;
-pub use published::follow_published;
-pub(crate) use published::reached;
+pub use pool::AddressPool;
+pub(crate) use published::external_addresses;
+pub use published::watch_published;

@@ -1,30 +1,31 @@
-//! What was applied, and whether it is still so.
+//! Drift detection for objects written by server-side apply.
 
 use portcullis_fleet::cluster::digest;
 use serde_json::Value;
 
-/// What an object was applied with, in few characters.
+/// A short hash of the applied body.
 pub(crate) fn hash(body: &Value) -> String {
     digest(body.to_string().as_bytes(), 8)
 }
 
-/// Adds a field to what is at a JSON pointer.
-pub(crate) fn insert(body: &mut Value, holder: &str, field: &str, value: String) {
-    if let Some(fields) = body.pointer_mut(holder).and_then(Value::as_object_mut) {
+/// Inserts a field into the object at a JSON pointer.
+pub(crate) fn insert(body: &mut Value, pointer: &str, field: &str, value: String) {
+    if let Some(fields) = body.pointer_mut(pointer).and_then(Value::as_object_mut) {
         fields.insert(field.to_owned(), value.into());
     }
 }
 
-/// Whether a held object has all that is wanted, beside what others have added.
-pub(crate) fn covers(held: &Value, wanted: &Value) -> bool {
-    match (held, wanted) {
-        (Value::Object(held), Value::Object(wanted)) => wanted.iter().all(|(field, wanted)| {
-            // To whom it belongs was judged before; others may have added owners.
-            field == "ownerReferences" || held.get(field).is_some_and(|held| covers(held, wanted))
+/// Whether the live object contains every desired field. Fields added by others are ignored.
+pub(crate) fn covers(live: &Value, desired: &Value) -> bool {
+    match (live, desired) {
+        (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(field, desired)| {
+            // Ownership was checked earlier, and others may have added owners.
+            field == "ownerReferences" || live.get(field).is_some_and(|live| covers(live, desired))
         }),
-        (Value::Array(held), Value::Array(wanted)) => {
-            held.len() == wanted.len() && held.iter().zip(wanted).all(|(held, wanted)| covers(held, wanted))
+        (Value::Array(live), Value::Array(desired)) => {
+            live.len() == desired.len()
+                && live.iter().zip(desired).all(|(live, desired)| covers(live, desired))
         }
-        (held, wanted) => held == wanted,
+        (live, desired) => live == desired,
     }
 }

@@ -1,23 +1,23 @@
-//! [`Batch`]: what a cluster has said since the last one.
+//! [`Batch`]: the cluster's changes since the previous batch.
 
-use crate::Packed;
+use crate::PackedJson;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Change;
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
 
-/// What a cluster has said since the last batch, to be applied as one.
+/// The cluster's changes since the previous batch, to be applied atomically.
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// What differs, in order.
+    /// Changes for the store, in order.
     pub changes: Vec<Change>,
-    /// For kinds whose status is ours to write: what the API server holds now, in order.
-    pub seen: Vec<Seen>,
-    /// What has begun or ceased to keep us from reading the cluster.
-    pub problems: Vec<Problem>,
-    /// Whether every kind that the cluster serves has been listed, and all that the objects refer to has been read:
-    /// what was handed on so far is a whole configuration. It stays so.
+    /// The live state of objects whose status we write, in order.
+    pub seen: Vec<Observation>,
+    /// Read errors that began or ended.
+    pub problems: Vec<ReadProblem>,
+    /// Whether the initial sync is complete: every served kind was listed and every referenced object was read, so
+    /// the batches so far form a complete configuration. Once true, it stays true.
     pub synced: bool,
 }
 
@@ -27,61 +27,61 @@ impl Batch {
     }
 }
 
-/// What the API server holds of an object whose status is ours to write.
+/// The live state of an object whose status we write.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Seen {
-    /// Which object.
+pub struct Observation {
+    /// The object.
     pub key: ObjectKey,
-    /// None: it is gone.
-    pub held: Option<Held>,
+    /// `None` if it was deleted.
+    pub held: Option<ObservedObject>,
 }
 
-/// What a status writer needs to know of an object.
+/// The parts of a live object that the status writer needs.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Held {
-    /// The version in which it was read, such as `v1`; statuses are written in the same.
+pub struct ObservedObject {
+    /// The API version it was read in, such as `v1`. Its status is written in the same version.
     pub version: &'static str,
-    /// Tells it from an earlier object of the same name.
+    /// Distinguishes it from an earlier object with the same name.
     pub uid: Arc<str>,
-    /// What a write is made against.
+    /// The precondition for a write.
     pub resource_version: Arc<str>,
-    /// Which generation of the spec it is.
+    /// Its `metadata.generation`.
     pub generation: i64,
-    /// Its status as the API server has it, foreign parts included.
-    pub status: Option<Packed>,
+    /// Its status as stored, including other controllers' parts.
+    pub status: Option<PackedJson>,
 }
 
-impl Held {
-    /// Its status; null if it has none.
+impl ObservedObject {
+    /// Its status, or null if it has none.
     pub(crate) fn status(&self) -> Value {
-        self.status.as_ref().map(Packed::value).unwrap_or_default()
+        self.status.as_ref().map(PackedJson::value).unwrap_or_default()
     }
 }
 
-/// What keeps us from reading the cluster, or no longer does.
+/// The start or end of an error in reading the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Problem {
+pub struct ReadProblem {
     /// What cannot be read.
-    pub subject: Subject,
-    /// One line with the cause; none once it is over.
+    pub subject: ProblemSubject,
+    /// The cause, in one line. `None` once the error has cleared.
     pub message: Option<String>,
 }
 
 /// What cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Subject {
-    /// Which kinds and versions the API server serves.
+pub enum ProblemSubject {
+    /// API discovery: the kinds and versions that the API server serves.
     Discovery,
     /// The objects of a kind.
     Kind(Kind),
-    /// One object that others refer to.
+    /// A single referenced object.
     Object(ObjectKey),
 }
 
-impl fmt::Display for Subject {
+impl fmt::Display for ProblemSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Discovery => f.write_str("the kinds that are served"),
+            Self::Discovery => f.write_str("API discovery"),
             Self::Kind(kind) => kind.fmt(f),
             Self::Object(object) => object.fmt(f),
         }

@@ -1,38 +1,39 @@
-//! A client of the API server: from a kubeconfig, or from inside a pod.
+//! Creates an API server client, from a kubeconfig or the in-cluster configuration.
 
 use std::path::PathBuf;
 
 use kube::Client;
 use kube::config::{Config, KubeConfigOptions, Kubeconfig};
 
-/// Where the API server is and who we are there.
+/// How to reach and authenticate to the API server. With neither field set, the in-cluster configuration is used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Access {
-    /// The kubeconfig file; none with a context: the usual places (`$KUBECONFIG`, `~/.kube/config`).
+pub struct ConnectOptions {
+    /// The kubeconfig file. If only a context is given, the default locations apply (`$KUBECONFIG`,
+    /// `~/.kube/config`).
     pub kubeconfig: Option<PathBuf>,
-    /// The context of the kubeconfig; none: its current one.
+    /// The kubeconfig context. Defaults to the current context.
     pub context: Option<String>,
 }
 
-/// Why there is no client.
+/// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// The kubeconfig cannot be read, or lacks what was asked for.
+    /// The kubeconfig cannot be read, or lacks the requested context.
     #[error("kubeconfig: {0}")]
     Kubeconfig(#[from] kube::config::KubeconfigError),
     /// Not in a pod, or its ServiceAccount is not mounted.
     #[error("not in a pod, and no kubeconfig was given: {0}")]
     InCluster(#[from] kube::config::InClusterError),
-    /// The configuration makes no client: certificates that cannot be read, for example.
-    #[error("cannot make a client of the API server: {0}")]
+    /// The configuration is unusable, for example because its certificates cannot be read.
+    #[error("cannot create an API server client: {0}")]
     Client(#[from] kube::Error),
 }
 
-/// Makes a client. Nothing is asked of the API server yet.
+/// Creates a client. No request is sent yet.
 ///
 /// # Errors
 /// When the kubeconfig or the pod's ServiceAccount cannot be read or used.
-pub async fn connect(access: &Access) -> Result<Client, ConnectError> {
+pub async fn connect(access: &ConnectOptions) -> Result<Client, ConnectError> {
     let options = KubeConfigOptions { context: access.context.clone(), ..KubeConfigOptions::default() };
     let config = match (&access.kubeconfig, &access.context) {
         (None, None) => Config::incluster()?,

@@ -1,16 +1,16 @@
-//! Which kinds an API server serves, and in which versions, now and whenever that changes.
+//! API discovery: tracks which kinds the API server serves, and in which versions.
 //!
-//! The watch of [`definitions`] says when to look; the API server's discovery says what is served. A kind has
-//! vanished only when its own endpoint says so, too: an API server that has just started serves its discovery before
-//! it knows all CRDs.
+//! The CRD watch in [`crds`] triggers a refresh, and the discovery API says what is served. A kind counts as
+//! removed only when its own endpoint also returns 404, because a freshly started API server serves discovery
+//! before it has loaded all CRDs.
 
-mod definitions;
+mod crds;
 
-use crate::kinds::{is_always_served, resource};
-use crate::limits::{DISCOVERY_AFTER_CHANGE, DISCOVERY_INTERVAL, FIRST_PAUSE};
-use crate::pauses::Pauses;
-use crate::raw::Raw;
-use crate::signal::{Failure, Served, Signal};
+use crate::backoff::Backoff;
+use crate::kinds::{is_built_in, resource};
+use crate::limits::{DISCOVERY_AFTER_CHANGE, DISCOVERY_INTERVAL, INITIAL_BACKOFF};
+use crate::message::{FeedMessage, ReadError, ServedKinds};
+use crate::raw::RawObject;
 use crate::watch;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
@@ -23,86 +23,86 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc::Sender;
 use tokio::time::timeout;
 
-/// Tells which kinds are served and of which bundle their CRDs are, first and whenever it has changed; `look` asks for
-/// a look.
-pub(crate) async fn follow(client: Client, signals: Sender<Signal>, look: Arc<Notify>) {
-    let definitions = definitions::follow(client.clone(), &signals, &look);
-    tokio::join!(definitions, look_again_and_again(client, &signals, &look));
+/// Reports the served kinds and their CRDs' bundle versions, at the start and on every change. `refresh` triggers a
+/// new discovery request.
+pub(crate) async fn follow(client: Client, messages: Sender<FeedMessage>, refresh: Arc<Notify>) {
+    let definitions = crds::follow(client.clone(), &messages, &refresh);
+    tokio::join!(definitions, poll(client, &messages, &refresh));
 }
 
-async fn look_again_and_again(client: Client, signals: &Sender<Signal>, look: &Notify) {
-    let mut told: Option<Served> = None;
+async fn poll(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
+    let mut reported: Option<ServedKinds> = None;
     let mut has_failed = false;
-    let mut pauses = Pauses::new(FIRST_PAUSE);
-    let mut soon = [].iter();
+    let mut backoff = Backoff::new(INITIAL_BACKOFF);
+    let mut delays_after_change = [].iter();
     loop {
         let mut failed = None;
-        let signal = match served(&client, told.as_ref()).await {
+        let message = match served(&client, reported.as_ref()).await {
             Ok(now) => {
-                pauses.reset();
-                (has_failed || told.as_ref() != Some(&now)).then(|| {
-                    told = Some(now.clone());
-                    Signal::Served(now)
+                backoff.reset();
+                (has_failed || reported.as_ref() != Some(&now)).then(|| {
+                    reported = Some(now.clone());
+                    FeedMessage::Served(now)
                 })
             }
             Err(failure) => {
                 failed = Some(failure.clone());
-                Some(Signal::DiscoveryFailed(failure.message))
+                Some(FeedMessage::DiscoveryFailed(failure.message))
             }
         };
         has_failed = failed.is_some();
-        if let Some(signal) = signal
-            && signals.send(signal).await.is_err()
+        if let Some(message) = message
+            && messages.send(message).await.is_err()
         {
             return;
         }
         if let Some(failure) = failed {
-            pauses.pause_after(&failure).await;
+            backoff.wait_after(&failure).await;
             continue;
         }
-        let wait = soon.next().copied().unwrap_or(DISCOVERY_INTERVAL);
-        if timeout(wait, look.notified()).await.is_ok() {
-            soon = DISCOVERY_AFTER_CHANGE.iter();
-            tokio::time::sleep(soon.next().copied().unwrap_or(Duration::ZERO)).await;
+        let wait = delays_after_change.next().copied().unwrap_or(DISCOVERY_INTERVAL);
+        if timeout(wait, refresh.notified()).await.is_ok() {
+            delays_after_change = DISCOVERY_AFTER_CHANGE.iter();
+            tokio::time::sleep(delays_after_change.next().copied().unwrap_or(Duration::ZERO)).await;
         }
     }
 }
 
-/// The kinds that are served now; a kind that was served and is in doubt stays.
-async fn served(client: &Client, before: Option<&Served>) -> Result<Served, Failure> {
-    let document = client.list_api_groups_aggregated().await.map_err(|error| Failure::from(&error))?;
+/// The kinds served now. A previously served kind is kept unless its removal is confirmed.
+async fn served(client: &Client, before: Option<&ServedKinds>) -> Result<ServedKinds, ReadError> {
+    let document = client.list_api_groups_aggregated().await.map_err(|error| ReadError::from(&error))?;
     if document.items.is_empty() {
         let message =
-            "the API server has no aggregated discovery (Kubernetes 1.27 and later have)".to_owned();
-        return Err(Failure { message, code: None });
+            "the API server has no aggregated discovery (it needs Kubernetes 1.27 or later)".to_owned();
+        return Err(ReadError { message, code: None });
     }
     let mut served = read(&document);
     for (kind, version) in before.into_iter().flatten() {
-        if !served.contains_key(kind) && !has_vanished(client, *kind, version).await {
+        if !served.contains_key(kind) && !is_removed(client, *kind, version).await {
             served.insert(*kind, version);
         }
     }
     Ok(served)
 }
 
-/// Whether the endpoint of a kind is gone.
-async fn has_vanished(client: &Client, kind: Kind, version: &str) -> bool {
-    let api: Api<PartialObjectMeta<Raw>> = watch::all(client.clone(), &resource(kind, version));
+/// Whether the kind's endpoint returns 404.
+async fn is_removed(client: &Client, kind: Kind, version: &str) -> bool {
+    let api: Api<PartialObjectMeta<RawObject>> = watch::all(client.clone(), &resource(kind, version));
     match api.list(&ListParams::default().limit(1)).await {
-        Err(error) => Failure::from(&error).is_not_found(),
+        Err(error) => ReadError::from(&error).is_not_found(),
         Ok(_) => false,
     }
 }
 
-/// The version of each kind that we like best among those that are served.
-fn read(document: &APIGroupDiscoveryList) -> Served {
-    let mut served = Served::new();
+/// Our preferred version of each kind, among those served.
+fn read(document: &APIGroupDiscoveryList) -> ServedKinds {
+    let mut served = ServedKinds::new();
     for kind in Kind::ALL.iter().copied() {
-        let liked = kind.versions().iter().copied();
-        let best = if is_always_served(kind) {
-            liked.into_iter().next()
+        let preferred = kind.versions().iter().copied();
+        let best = if is_built_in(kind) {
+            preferred.into_iter().next()
         } else {
-            liked.into_iter().find(|version| is_served(document, kind, version))
+            preferred.into_iter().find(|version| is_served(document, kind, version))
         };
         served.extend(best.map(|version| (kind, version)));
     }

@@ -1,13 +1,13 @@
-//! [`Feed`]: a cluster as a row of batches.
+//! [`Feed`]: a cluster as a stream of batches.
 
 use crate::batch::Batch;
+use crate::cache::{Command, WatchCache};
 use crate::discovery;
-use crate::kinds::{Extent, extent, resource};
-use crate::limits::{READS_AT_A_TIME, SIGNALS_AT_A_TIME, SIGNALS_WAITING};
-use crate::mirror::{Command, Mirror};
-use crate::raw::Raw;
-use crate::reads::{self, Need};
-use crate::signal::{Event, Signal};
+use crate::kinds::{WatchScope, resource, watch_scope};
+use crate::limits::{MAX_CONCURRENT_READS, MAX_MESSAGES_PER_BATCH, MESSAGE_QUEUE_CAPACITY};
+use crate::message::{Event, FeedMessage};
+use crate::raw::RawObject;
+use crate::reads::{self, Dependency};
 use crate::watch;
 use kube::Client;
 use kube::core::PartialObjectMeta;
@@ -20,112 +20,132 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-/// A cluster as a row of batches: everything at first, then what differs.
+/// A cluster as a stream of batches: first the full state, then the changes.
 ///
-/// Dropping it ends its watches.
+/// Dropping it stops its watches.
 pub struct Feed {
     client: Client,
-    mirror: Mirror,
-    sender: Sender<Signal>,
-    signals: Receiver<Signal>,
-    look: Arc<Notify>,
-    turns: Arc<Semaphore>,
+    cache: WatchCache,
+    sender: Sender<FeedMessage>,
+    messages: Receiver<FeedMessage>,
+    refresh: Arc<Notify>,
+    permits: Arc<Semaphore>,
     tasks: JoinSet<()>,
     watches: HashMap<Kind, AbortHandle>,
-    reads: HashMap<Need, AbortHandle>,
+    reads: HashMap<Dependency, AbortHandle>,
 }
 
 impl Feed {
-    /// Begins to watch. Needs a tokio runtime.
+    /// Starts watching. Requires a tokio runtime.
     pub fn start(client: Client) -> Self {
-        let (sender, signals) = channel(SIGNALS_WAITING);
-        let look = Arc::new(Notify::new());
+        let (sender, messages) = channel(MESSAGE_QUEUE_CAPACITY);
+        let refresh = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
-        tasks.spawn(discovery::follow(client.clone(), sender.clone(), Arc::clone(&look)));
+        tasks.spawn(discovery::follow(client.clone(), sender.clone(), Arc::clone(&refresh)));
         Self {
             client,
-            mirror: Mirror::new(Instant::now()),
+            cache: WatchCache::new(Instant::now()),
             sender,
-            signals,
-            look,
-            turns: Arc::new(Semaphore::new(READS_AT_A_TIME)),
+            messages,
+            refresh,
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_READS)),
             tasks,
             watches: HashMap::new(),
             reads: HashMap::new(),
         }
     }
 
-    /// Waits for what comes next; a batch is handed on as soon as there is something in it.
+    /// Waits for the next batch, which is returned as soon as it is not empty.
     ///
-    /// Nothing is lost when the future is dropped before it is done. While the API server cannot be reached, what
-    /// was handed on stays valid, and nothing comes but the problem; afterwards only what differs.
+    /// Cancellation safe. While the API server is unreachable, earlier batches stay valid and only the problem is
+    /// reported. Once it is back, only the differences follow.
     pub async fn next(&mut self) -> Batch {
         loop {
-            if let Some(batch) = self.mirror.hand_out() {
+            if let Some(batch) = self.cache.take_batch() {
                 return batch;
             }
-            let deadline = self.mirror.deadline();
-            let overdue = async {
+            let deadline = self.cache.deadline();
+            let timeout = async {
                 match deadline {
                     Some(deadline) => sleep_until(deadline).await,
                     None => pending().await,
                 }
             };
             let first = tokio::select! {
-                signal = self.signals.recv() => signal,
-                () = overdue => None,
+                message = self.messages.recv() => message,
+                () = timeout => None,
             };
-            self.take(first);
+            self.process(first);
         }
     }
 
-    /// Takes a signal and those that have come with it.
-    fn take(&mut self, first: Option<Signal>) {
-        let mut signals: Vec<Signal> = first.into_iter().collect();
-        while signals.len() < SIGNALS_AT_A_TIME
-            && let Ok(signal) = self.signals.try_recv()
+    /// Processes a message together with those queued behind it.
+    fn process(&mut self, first: Option<FeedMessage>) {
+        let mut messages: Vec<FeedMessage> = first.into_iter().collect();
+        while messages.len() < MAX_MESSAGES_PER_BATCH
+            && let Ok(message) = self.messages.try_recv()
         {
-            signals.push(signal);
+            messages.push(message);
         }
-        self.mirror.take(Instant::now(), signals);
-        for command in self.mirror.commands() {
-            self.carry_out(command);
+        self.cache.process(Instant::now(), messages);
+        for command in self.cache.commands() {
+            self.execute(command);
         }
-        while self.tasks.try_join_next().is_some() {} // those that are done
+        while self.tasks.try_join_next().is_some() {} // reap finished tasks
     }
 
-    fn carry_out(&mut self, command: Command) {
+    fn execute(&mut self, command: Command) {
         match command {
-            Command::Watch { kind, version, run } => {
-                let task =
-                    self.tasks.spawn(follow(self.client.clone(), kind, version, run, self.sender.clone()));
-                end(self.watches.insert(kind, task));
+            Command::Watch { kind, version, task_id } => {
+                let task = self.tasks.spawn(follow(
+                    self.client.clone(),
+                    kind,
+                    version,
+                    task_id,
+                    self.sender.clone(),
+                ));
+                abort(self.watches.insert(kind, task));
             }
-            Command::Unwatch(kind) => end(self.watches.remove(&kind)),
-            Command::Read { need, version, run } => {
-                let (client, turns) = (self.client.clone(), Arc::clone(&self.turns));
-                let read = reads::read(client, need.clone(), version, run, turns, self.sender.clone());
-                end(self.reads.insert(need, self.tasks.spawn(read)));
+            Command::Unwatch(kind) => abort(self.watches.remove(&kind)),
+            Command::Read { dependency, version, task_id } => {
+                let (client, permits) = (self.client.clone(), Arc::clone(&self.permits));
+                let read =
+                    reads::read(client, dependency.clone(), version, task_id, permits, self.sender.clone());
+                abort(self.reads.insert(dependency, self.tasks.spawn(read)));
             }
-            Command::Unread(need) => end(self.reads.remove(&need)),
-            Command::Look => self.look.notify_one(),
+            Command::CancelRead(dependency) => abort(self.reads.remove(&dependency)),
+            Command::RefreshDiscovery => self.refresh.notify_one(),
         }
     }
 }
 
-fn end(task: Option<AbortHandle>) {
+fn abort(task: Option<AbortHandle>) {
     if let Some(task) = task {
         task.abort();
     }
 }
 
-async fn follow(client: Client, kind: Kind, version: &'static str, run: u64, signals: Sender<Signal>) {
+async fn follow(
+    client: Client,
+    kind: Kind,
+    version: &'static str,
+    task_id: u64,
+    messages: Sender<FeedMessage>,
+) {
     let resource = resource(kind, version);
-    let wrap = move |event: Event| Signal::Watch { kind, run, event };
-    match extent(kind) {
-        Extent::Whole => watch::follow(watch::all::<Raw>(client, &resource), None, signals, wrap).await,
-        Extent::Referenced => {
-            watch::follow(watch::all::<PartialObjectMeta<Raw>>(client, &resource), None, signals, wrap).await;
+    let wrap = move |event: Event| FeedMessage::Watch { kind, task_id, event };
+    match watch_scope(kind) {
+        WatchScope::Whole => {
+            watch::follow(watch::all::<RawObject>(client, &resource), None, messages, wrap).await
+        }
+        WatchScope::Referenced => {
+            watch::follow(
+                watch::all::<PartialObjectMeta<RawObject>>(client, &resource),
+                None,
+                messages,
+                wrap,
+            )
+            .await;
         }
     }
 }

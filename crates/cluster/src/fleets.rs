@@ -1,20 +1,20 @@
-//! The objects of fleets, kept as they shall be, and what is seen of them.
+//! Reconciles the Kubernetes objects of fleets and reports their status.
 //!
-//! They are written by server-side apply, only where something differs, and only by the leader. An object that was not
-//! made by us for its fleet is never touched, whatever its name. What is no longer wanted is deleted; what belongs to an
-//! owner that is gone goes by its owner reference.
+//! Only the leader writes, by server-side apply and only when something differs. An object that we did not create
+//! for the fleet is never modified, even if its name matches. Objects that are no longer desired are deleted; those
+//! of a deleted owner are garbage-collected through their owner reference.
 //!
-//! Read in this order: [`Fleets`] (which there are), [`FleetWriter`], `held` (what the cluster has), `difference` (what is
-//! to be done), `flight` (how that goes), `standing` (where a fleet is reached, and what it waits for).
+//! Read in this order: [`FleetInputs`] (which fleets exist), [`FleetWriter`], `observed` (the live objects), `diff`
+//! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness).
 
-mod demand;
-mod difference;
-mod flight;
-mod held;
-mod standing;
+mod desired;
+mod diff;
+mod executor;
+mod observed;
+mod reconciler;
+mod status;
 #[cfg(test)]
 mod tests;
-mod work;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,80 +26,83 @@ use portcullis_store::PublishedAddress;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-pub(crate) use demand::declared_ports;
-pub use demand::{Fleets, Governed};
+pub(crate) use desired::declared_ports;
+pub use desired::{EffectiveEnvoyProxy, FleetInputs};
 
-/// What there shall be of a fleet.
+/// The desired state of a fleet.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Demand {
-    /// These objects.
+pub enum DesiredFleet {
+    /// Exactly these objects.
     Objects {
         /// The uid of the fleet's owner.
         uid: Arc<str>,
-        /// In the order in which they are to be made.
+        /// In creation order.
         manifests: Arc<[Manifest]>,
     },
-    /// What there is: nobody can tell what else there should be.
+    /// Leave the live objects as they are, because the desired ones cannot be determined.
     Stay {
         /// The uid of the fleet's owner.
         uid: Arc<str>,
-        /// Why.
+        /// The reason.
         why: Arc<str>,
     },
 }
 
-/// The demands by fleet, which is named by its owner.
-pub(crate) type Demands = BTreeMap<ObjectKey, Demand>;
+/// The desired state of every fleet, keyed by its owner.
+pub(crate) type DesiredFleets = BTreeMap<ObjectKey, DesiredFleet>;
 
-/// What is seen of a fleet.
+/// The observed status of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FleetNews {
-    /// The fleet, by its owner.
+pub struct FleetStatus {
+    /// The fleet's owner.
     pub fleet: ObjectKey,
-    /// Where it is reached; none while it has no Service.
+    /// Its addresses. `None` while it has no Service.
     pub addresses: Option<Arc<[PublishedAddress]>>,
-    /// What it waits for before it can serve, if anything; in the API server's words where that refuses something.
+    /// Why it cannot serve yet, if so. Quotes the API server when a write was rejected.
     pub awaits: Option<Arc<str>>,
 }
 
-/// Keeps the objects of fleets as they shall be, while this controller leads, and tells what becomes of them.
+/// Reconciles the objects of fleets while this controller is the leader, and reports their status.
 #[derive(Debug)]
 pub struct FleetWriter {
-    wanted: watch::Sender<Option<Arc<Demands>>>,
-    news: mpsc::UnboundedReceiver<FleetNews>,
-    /// Ends with this.
+    desired: watch::Sender<Option<Arc<DesiredFleets>>>,
+    statuses: mpsc::UnboundedReceiver<FleetStatus>,
+    /// Aborted on drop.
     _tasks: JoinSet<()>,
 }
 
 impl FleetWriter {
-    /// Starts on the current runtime. `controller` is the `controllerName` whose fleets these are: those of others with
-    /// another one are not touched. Nothing is written before [`want`](Self::want) was called.
+    /// Starts on the current runtime. Only fleets created under the `controllerName` in `controller` are managed.
+    /// Nothing is written until [`set_desired`](Self::set_desired) is called.
     #[must_use]
     pub fn start(client: Client, controller: Arc<str>, leading: watch::Receiver<bool>) -> FleetWriter {
-        let (wanted, demands) = watch::channel(None);
-        let (tell, news) = mpsc::unbounded_channel();
+        let (desired, desired_receiver) = watch::channel(None);
+        let (status_sender, statuses) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(work::Work::new(client, controller, leading, demands, tell).run());
-        FleetWriter { wanted, news, _tasks: tasks }
+        tasks.spawn(
+            reconciler::Reconciler::new(client, controller, leading, desired_receiver, status_sender).run(),
+        );
+        FleetWriter { desired, statuses, _tasks: tasks }
     }
 
-    /// Says what there shall be, all of it: fleets that are not named go. Call it with a complete store alone.
-    pub fn want(&self, fleets: BTreeMap<ObjectKey, Demand>) {
-        self.wanted.send_if_modified(|wanted| {
-            let is_new = wanted.as_deref() != Some(&fleets);
+    /// Sets the complete desired state: fleets that are not listed are deleted. Call it only once the store is
+    /// synced.
+    pub fn set_desired(&self, fleets: BTreeMap<ObjectKey, DesiredFleet>) {
+        self.desired.send_if_modified(|desired| {
+            let is_new = desired.as_deref() != Some(&fleets);
             if is_new {
-                *wanted = Some(Arc::new(fleets));
+                *desired = Some(Arc::new(fleets));
             }
             is_new
         });
     }
 
-    /// What is seen of a fleet next, that differs from what was told before. Of one that is no longer wanted nothing is
-    /// seen, which is told as well.
-    pub async fn news(&mut self) -> FleetNews {
-        match self.news.recv().await {
-            Some(news) => news,
-            None => std::future::pending().await, // the work has ended with its runtime
+    /// Waits for the next change in a fleet's status. A fleet that is no longer desired is reported with an empty
+    /// status.
+    pub async fn next_status(&mut self) -> FleetStatus {
+        match self.statuses.recv().await {
+            Some(status) => status,
+            None => std::future::pending().await, // the reconciler ended with its runtime
         }
     }
 }

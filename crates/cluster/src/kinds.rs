@@ -1,32 +1,32 @@
-//! Which kinds are watched, and how much of their objects.
+//! Which kinds are watched, and how.
 
 use kube::core::ApiResource;
 use portcullis_api::Kind;
 
 /// How much of a kind is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Extent {
+pub(crate) enum WatchScope {
     /// Every object.
     Whole,
-    /// The objects that others refer to; of the rest, that they have changed.
+    /// Only referenced objects are read. The watch covers metadata only.
     Referenced,
 }
 
 /// How much of a kind is read.
-pub(crate) const fn extent(kind: Kind) -> Extent {
+pub(crate) const fn watch_scope(kind: Kind) -> WatchScope {
     match kind {
-        Kind::Secret | Kind::ConfigMap => Extent::Referenced,
-        _ => Extent::Whole,
+        Kind::Secret | Kind::ConfigMap => WatchScope::Referenced,
+        _ => WatchScope::Whole,
     }
 }
 
-/// Whether objects of a kind are held back while what they refer to is not known.
-pub(crate) const fn is_held(kind: Kind) -> bool {
-    has_status_of_ours(kind)
+/// Whether objects of this kind are deferred until their references have been read.
+pub(crate) const fn is_deferrable(kind: Kind) -> bool {
+    writes_status_of(kind)
 }
 
-/// Whether the status of a kind is ours to write.
-pub(crate) const fn has_status_of_ours(kind: Kind) -> bool {
+/// Whether we write the status of this kind.
+pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     use Kind::{
         Backend, BackendTlsPolicy, BackendTrafficPolicy, ClientTrafficPolicy, ClusterTrustBundle, ConfigMap,
         EndpointSlice, EnvoyExtensionPolicy, EnvoyPatchPolicy, EnvoyProxy, Gateway, GatewayClass, GrpcRoute,
@@ -43,12 +43,12 @@ pub(crate) const fn has_status_of_ours(kind: Kind) -> bool {
     }
 }
 
-/// Whether the API server itself has the kind, whatever CRDs are installed.
-pub(crate) const fn is_always_served(kind: Kind) -> bool {
+/// Whether the kind is built into the API server and needs no CRD.
+pub(crate) const fn is_built_in(kind: Kind) -> bool {
     matches!(kind, Kind::Service | Kind::EndpointSlice | Kind::Secret | Kind::ConfigMap | Kind::Namespace)
 }
 
-/// Where the API server has a version of a kind.
+/// The API resource for a version of a kind.
 pub(crate) fn resource(kind: Kind, version: &str) -> ApiResource {
     ApiResource {
         group: kind.group().to_owned(),

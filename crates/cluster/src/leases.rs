@@ -1,8 +1,8 @@
-//! Which of several controllers leads: a Lease of `coordination.k8s.io`, held as client-go holds it.
+//! Leader election with a `coordination.k8s.io` Lease, following client-go's algorithm.
 //!
-//! Who leads renews every 2 s, and ceases to lead 10 s after the last renewal that succeeded; others take over when
-//! the Lease has not changed for its 15 s by their own clock. Clocks are never compared between machines, and the 5 s
-//! between are for writes that are still on their way.
+//! The leader renews every 2 s and steps down 10 s after its last successful renewal. Another candidate takes over
+//! once the Lease has not changed for 15 s by its own clock. Clocks are never compared across machines, and the 5 s
+//! margin covers writes that are still in flight.
 
 mod lease;
 #[cfg(test)]
@@ -16,145 +16,145 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
-use crate::requests::Refusal;
-use lease::Holding;
+use crate::requests::ApiError;
+use lease::LeaseLock;
 
 /// How long a Lease is valid after its last change.
-const DURATION: Duration = Duration::from_secs(15);
-/// How long after the last renewal its holder still leads.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// The time between two tries.
-const RETRY: Duration = Duration::from_secs(2);
+const LEASE_DURATION: Duration = Duration::from_secs(15);
+/// How long the holder remains leader after its last renewal.
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// The interval between attempts.
+const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
-/// Who stands for election, and where.
+/// A candidate for leader election, and the Lease that it competes for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The namespace of the Lease.
     pub namespace: String,
     /// The name of the Lease.
     pub name: String,
-    /// What tells this controller from every other one, such as its pod's name.
+    /// A unique identity for this controller, such as its pod name.
     pub identity: String,
 }
 
-/// A candidacy, until it is ended.
+/// A running leader election.
 #[derive(Debug)]
-pub struct Election {
+pub struct LeaderElection {
     leading: watch::Receiver<bool>,
     end: oneshot::Sender<()>,
     task: JoinHandle<()>,
 }
 
-impl Election {
-    /// Stands for election from now on, on the current runtime.
+impl LeaderElection {
+    /// Joins the election, on the current runtime.
     #[must_use]
-    pub fn start(client: Client, candidate: Candidate) -> Election {
-        let (lead, leading) = watch::channel(false);
+    pub fn start(client: Client, candidate: Candidate) -> LeaderElection {
+        let (is_leader, leading) = watch::channel(false);
         let (end, ended) = oneshot::channel();
-        let campaign = Campaign { holding: Holding::new(client, candidate), lead, complaint: None };
-        Election { leading, end, task: tokio::spawn(campaign.run(ended)) }
+        let elector = Elector { lock: LeaseLock::new(client, candidate), is_leader, last_warning: None };
+        LeaderElection { leading, end, task: tokio::spawn(elector.run(ended)) }
     }
 
-    /// Whether this controller leads.
+    /// Whether this controller is the leader.
     #[must_use]
     pub fn leading(&self) -> watch::Receiver<bool> {
         self.leading.clone()
     }
 
-    /// Ceases to lead and gives the Lease back, so that another one need not wait for its end.
+    /// Steps down and releases the Lease, so that another candidate need not wait for it to expire.
     pub async fn end(self) {
-        // Where the task is gone there is nothing to end.
+        // The task may have ended already.
         let _ = self.end.send(());
         let _ = self.task.await;
     }
 }
 
-struct Campaign {
-    holding: Holding,
-    lead: watch::Sender<bool>,
-    /// The last failure that was a warning.
-    complaint: Option<Refusal>,
+struct Elector {
+    lock: LeaseLock,
+    is_leader: watch::Sender<bool>,
+    /// The last error that was logged as a warning.
+    last_warning: Option<ApiError>,
 }
 
-impl Campaign {
+impl Elector {
     async fn run(mut self, mut ended: oneshot::Receiver<()>) {
         tokio::select! {
-            () = self.stand() => {}
-            // A dropped Election ends as well.
+            () = self.campaign() => {}
+            // Dropping the `LeaderElection` also ends it.
             _ = &mut ended => {}
         }
-        if self.lead.send_replace(false) {
-            info!(lease = %self.holding, "this controller leads no more: it ends");
-            self.leave().await;
+        if self.is_leader.send_replace(false) {
+            info!(lease = %self.lock, "giving up leadership: shutting down");
+            self.release().await;
         }
     }
 
-    /// Gives the Lease back, so that the next one need not wait until it is no longer valid.
-    async fn leave(&mut self) {
-        let cause = match timeout(RETRY, self.give_back()).await {
+    /// Releases the Lease, so that the next leader need not wait for it to expire.
+    async fn release(&mut self) {
+        let cause = match timeout(RETRY_PERIOD, self.try_release()).await {
             Ok(Ok(())) => return,
-            Ok(Err(refusal)) => refusal,
-            Err(_) => Refusal::silence(RETRY),
+            Ok(Err(error)) => error,
+            Err(_) => ApiError::timeout(RETRY_PERIOD),
         };
-        debug!(lease = %self.holding, %cause, "the lease was not given back");
+        debug!(lease = %self.lock, %cause, "cannot release the lease");
     }
 
-    async fn give_back(&mut self) -> Result<(), Refusal> {
-        match self.holding.release().await {
-            Err(Refusal::Conflict) => {
-                self.holding.look().await?;
-                self.holding.release().await
+    async fn try_release(&mut self) -> Result<(), ApiError> {
+        match self.lock.release().await {
+            Err(ApiError::Conflict) => {
+                self.lock.refresh().await?;
+                self.lock.release().await
             }
             other => other,
         }
     }
 
-    /// Waits for the Lease, leads as long as it can be renewed, and begins anew.
-    async fn stand(&mut self) {
+    /// Acquires the Lease, leads for as long as it can be renewed, and repeats.
+    async fn campaign(&mut self) {
         loop {
             let renewed = self.acquire().await;
-            info!(lease = %self.holding, "this controller leads");
-            self.lead.send_replace(true);
-            self.keep(renewed).await;
-            self.lead.send_replace(false);
-            warn!(lease = %self.holding, "this controller leads no more: the lease was not renewed in time");
+            info!(lease = %self.lock, "became the leader");
+            self.is_leader.send_replace(true);
+            self.renew(renewed).await;
+            self.is_leader.send_replace(false);
+            warn!(lease = %self.lock, "lost leadership: the lease was not renewed in time");
         }
     }
 
-    /// Tries until the Lease is ours; gives the time before the request that got it.
+    /// Retries until the Lease is ours. Returns the time just before the successful request.
     async fn acquire(&mut self) -> Instant {
         loop {
             let start = Instant::now();
-            match timeout(DEADLINE, self.holding.acquire_or_renew()).await {
+            match timeout(RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
                 Ok(Ok(true)) => return start,
-                Ok(Ok(false)) => self.complaint = None,
-                Ok(Err(refusal)) => self.complain(refusal),
-                Err(_) => self.complain(Refusal::silence(DEADLINE)),
+                Ok(Ok(false)) => self.last_warning = None,
+                Ok(Err(error)) => self.warn_once(error),
+                Err(_) => self.warn_once(ApiError::timeout(RENEW_DEADLINE)),
             }
-            sleep(RETRY.mul_f32(1.0 + fastrand::f32())).await;
+            sleep(RETRY_PERIOD.mul_f32(1.0 + fastrand::f32())).await;
         }
     }
 
-    /// Renews until another one has the Lease, or the last renewal is too long ago.
-    async fn keep(&mut self, mut renewed: Instant) {
-        let mut next = renewed + RETRY;
+    /// Renews until another candidate holds the Lease or the renew deadline passes.
+    async fn renew(&mut self, mut renewed: Instant) {
+        let mut next = renewed + RETRY_PERIOD;
         loop {
-            sleep_until(next.min(renewed + DEADLINE)).await;
+            sleep_until(next.min(renewed + RENEW_DEADLINE)).await;
             let start = Instant::now();
-            next = start + RETRY;
-            match timeout_at(renewed + DEADLINE, self.holding.acquire_or_renew()).await {
+            next = start + RETRY_PERIOD;
+            match timeout_at(renewed + RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
                 Ok(Ok(true)) => renewed = start,
                 Ok(Ok(false)) | Err(_) => return,
-                Ok(Err(refusal)) => self.complain(refusal),
+                Ok(Err(error)) => self.warn_once(error),
             }
         }
     }
 
-    /// A failure is a warning once, until another one follows or it is over.
-    fn complain(&mut self, refusal: Refusal) {
-        if self.complaint.as_ref() != Some(&refusal) {
-            warn!(lease = %self.holding, %refusal, "the lease cannot be had; it is tried again");
-            self.complaint = Some(refusal);
+    /// Logs a warning, unless it would repeat the previous one.
+    fn warn_once(&mut self, error: ApiError) {
+        if self.last_warning.as_ref() != Some(&error) {
+            warn!(lease = %self.lock, refusal = %error, "cannot acquire or renew the lease, retrying");
+            self.last_warning = Some(error);
         }
     }
 }

@@ -1,56 +1,58 @@
-//! A Kubernetes cluster on both sides: its objects into the store, statuses and addresses back.
+//! The Kubernetes side: watches objects into the store, and writes statuses and generated objects back.
 //!
-//! Nothing here decides what an object means; watched objects take the same way as files do (admission, defaults,
-//! decoding in `portcullis-api`).
+//! Nothing here interprets an object. Watched objects go through the same admission, defaulting and decoding in
+//! `portcullis-api` as files do.
 //!
-//! Read in this order: [`connect()`] (the client), [`Feed`] and [`Batch`] (what a cluster says, whole and in order),
-//! `mirror` (what is handed on when), `watch`, `discovery` and `reads` (what the API server is asked).
+//! Reading, in this order: [`connect()`] (the client), [`Feed`] and [`Batch`] (a consistent, ordered stream of
+//! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests).
 //!
-//! The way back: `statuses` (what is written beside what others have written), [`StatusWriter`] (when),
-//! [`addresses`] (where Gateways are reached), [`ServiceWriter`] (by which name), [`FleetWriter`] (what runs
-//! them, where that is not this process), [`Election`] (who writes).
+//! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
+//! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`FleetWriter`] (proxies that run
+//! outside this process), [`LeaderElection`] (which controller writes).
 //!
-//! Beside both: [`zone_of()`] (where we run), [`KeptSecret`] (what controllers share).
+//! Also: [`zone_of()`] (a node's zone) and [`ManagedSecret`] (a Secret shared by the controllers).
 #![forbid(unsafe_code)]
 
 pub mod addresses;
-mod age;
 mod applied;
+mod backoff;
 mod batch;
+mod cache;
 mod connect;
+mod deprecated;
 mod discovery;
 mod feed;
 mod fleets;
-mod flights;
 mod kinds;
 mod leases;
 mod limits;
 #[cfg(test)]
 mod manifests;
-mod mirror;
+mod message;
 #[cfg(test)]
 mod mock;
 mod node;
 mod packed;
-mod pauses;
 mod raw;
 mod reads;
 mod requests;
+mod resource_version;
 mod secrets;
 mod services;
-mod signal;
 mod statuses;
 mod watch;
+mod write_tasks;
 mod writer;
 
-pub use batch::{Batch, Held, Problem, Seen, Subject};
-pub use connect::{Access, ConnectError, connect};
+pub use batch::{Batch, Observation, ObservedObject, ProblemSubject, ReadProblem};
+pub use connect::{ConnectError, ConnectOptions, connect};
+pub use deprecated::*;
 pub use feed::Feed;
-pub use fleets::{Demand, FleetNews, FleetWriter, Fleets, Governed};
+pub use fleets::{DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetStatus, FleetWriter};
 pub use kube::Client;
-pub use leases::{Candidate, Election};
+pub use leases::{Candidate, LeaderElection};
 pub use node::zone_of;
-pub use packed::Packed;
-pub use secrets::{HeldSecret, KeptSecret};
-pub use services::{InCluster, ServiceWriter};
+pub use packed::PackedJson;
+pub use secrets::{ManagedSecret, ObservedSecret};
+pub use services::{ClusterIpTracker, ServiceWriter};
 pub use writer::{FIELD_MANAGER, StatusWriter, WriteCounts};

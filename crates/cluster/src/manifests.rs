@@ -1,4 +1,5 @@
-//! The manifests in `deploy/` of a controller that serves itself: they fit each other, and permit what the code does and no more.
+//! Checks that the embedded-mode manifests in `deploy/` are consistent and grant exactly the permissions that the
+//! code needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -46,14 +47,14 @@ fn permit(permissions: &mut Permissions, group: &str, resource: &str, verbs: &[&
     permissions.entry((group.to_owned(), resource.to_owned())).or_default().extend(verbs);
 }
 
-/// Every kind is watched and read; statuses of the Gateway API's kinds are written, and Services with their slices.
+/// Every kind is watched and read. Gateway API statuses, Services and EndpointSlices are written.
 #[test]
 fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     let mut needed = Permissions::new();
     for kind in Kind::ALL.iter().copied() {
         permit(&mut needed, kind.group(), kind.plural(), &["list", "watch"]);
         if kind != Kind::ReferenceGrant && !kind.is_envoy_gateway_policy() {
-            // None of these is read by name: those of a namespace are read together.
+            // The excluded kinds are never read by name, only listed per namespace.
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
         let is_judged = kind.is_route()
@@ -66,7 +67,7 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
             permit(&mut needed, kind.group(), kind.plural(), &["create", "delete", "patch"]);
         }
     }
-    permit(&mut needed, "", "nodes", &["get"]); // its own, for the zone
+    permit(&mut needed, "", "nodes", &["get"]); // its own node, for the zone
     permit(&mut needed, "apiextensions.k8s.io", "customresourcedefinitions", &["list", "watch"]);
     assert_eq!(permissions(&object("ClusterRole")), needed);
 }
@@ -79,7 +80,7 @@ fn the_role_permits_the_lease_of_its_namespace() {
 }
 
 #[test]
-fn everything_is_bound_to_the_account_that_the_controller_runs_under() {
+fn all_roles_are_bound_to_the_controllers_service_account() {
     let deployment = object("Deployment");
     let namespace = &deployment["metadata"]["namespace"];
     let account = &deployment["spec"]["template"]["spec"]["serviceAccountName"];

@@ -1,4 +1,4 @@
-//! An API server for tests: objects by path, with resource versions, conflicts and a log of what was asked.
+//! A mock API server: objects by path, with resource versions, conflicts and a request log.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 type Edit = Box<dyn FnOnce(&mut Value) + Send>;
 
-/// Shared by its clones.
+/// Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Cluster {
     state: Arc<Mutex<State>>,
@@ -23,14 +23,14 @@ struct State {
     objects: BTreeMap<String, Value>,
     version: u64,
     log: Vec<String>,
-    /// What somebody else does right before the next write.
+    /// Concurrent edits, each applied just before the next write.
     interference: VecDeque<(String, Edit)>,
-    /// Fields of `status` that the schema lacks.
-    lacks: Vec<&'static str>,
-    /// HTTP statuses with which the next requests are refused.
-    refusals: VecDeque<u16>,
+    /// Fields of `status` that the schema pruned.
+    pruned: Vec<&'static str>,
+    /// The HTTP statuses with which the next requests fail.
+    failures: VecDeque<u16>,
     latency: Duration,
-    silent: bool,
+    hang: bool,
 }
 
 impl Cluster {
@@ -38,7 +38,7 @@ impl Cluster {
         let cluster = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let cluster = cluster.clone();
-            async move { cluster.answer(request).await }
+            async move { cluster.respond(request).await }
         });
         Client::new(service, "default")
     }
@@ -47,21 +47,21 @@ impl Cluster {
         self.state.lock().unwrap()
     }
 
-    /// Puts an object there, as a user would.
+    /// Stores an object, as a user would.
     pub(crate) fn put(&self, path: &str, mut object: Value) {
         let mut state = self.lock();
         object["metadata"]["uid"] = format!("uid-{}", state.version).into();
         state.store(path, object);
     }
 
-    /// The objects whose path begins so.
-    pub(crate) fn below(&self, prefix: &str) -> Vec<Value> {
+    /// The objects whose path has this prefix.
+    pub(crate) fn with_prefix(&self, prefix: &str) -> Vec<Value> {
         let state = self.lock();
-        let below = state.objects.iter().filter(|(path, _)| path.starts_with(prefix));
-        below.map(|(_, object)| object.clone()).collect()
+        let with_prefix = state.objects.iter().filter(|(path, _)| path.starts_with(prefix));
+        with_prefix.map(|(_, object)| object.clone()).collect()
     }
 
-    /// Changes an object, as somebody else would.
+    /// Edits an object, as another client would.
     pub(crate) fn change(&self, path: &str, edit: impl FnOnce(&mut Value)) {
         let mut state = self.lock();
         if let Some(mut object) = state.objects.get(path).cloned() {
@@ -92,40 +92,40 @@ impl Cluster {
         self.lock().interference.push_back((path.to_owned(), Box::new(edit)));
     }
 
-    pub(crate) fn lacks(&self, field: &'static str) {
-        self.lock().lacks.push(field);
+    pub(crate) fn prune(&self, field: &'static str) {
+        self.lock().pruned.push(field);
     }
 
-    pub(crate) fn refuse(&self, codes: &[u16]) {
-        self.lock().refusals.extend(codes);
+    pub(crate) fn fail_with(&self, codes: &[u16]) {
+        self.lock().failures.extend(codes);
     }
 
-    /// How long every answer takes.
+    /// Sets the latency of every response.
     pub(crate) fn latency(&self, latency: Duration) {
         self.lock().latency = latency;
     }
 
-    /// Whether requests get no answer at all.
-    pub(crate) fn silent(&self, silent: bool) {
-        self.lock().silent = silent;
+    /// Sets whether requests hang without a response.
+    pub(crate) fn hang(&self, hang: bool) {
+        self.lock().hang = hang;
     }
 
-    async fn answer(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
+    async fn respond(&self, request: Request<Body>) -> Result<Response<Body>, tower::BoxError> {
         let (parts, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let latency = self.lock().latency;
-        let silent = self.lock().silent;
-        if silent {
+        let hang = self.lock().hang;
+        if hang {
             std::future::pending::<()>().await;
         }
         tokio::time::sleep(latency).await;
-        let (code, answer) = self.lock().handle(&parts.method, &parts.uri, &body);
-        let answer = match code {
-            200 | 201 => answer,
+        let (code, response) = self.lock().handle(&parts.method, &parts.uri, &body);
+        let response = match code {
+            200 | 201 => response,
             code => json!({"kind": "Status", "status": "Failure", "code": code, "message": "refused"}),
         };
-        Ok(Response::builder().status(code).body(Body::from(answer.to_string().into_bytes()))?)
+        Ok(Response::builder().status(code).body(Body::from(response.to_string().into_bytes()))?)
     }
 }
 
@@ -139,7 +139,7 @@ impl State {
 
     fn handle(&mut self, method: &Method, uri: &http::Uri, body: &Value) -> (u16, Value) {
         self.log.push(format!("{method} {uri}"));
-        if let Some(code) = self.refusals.pop_front() {
+        if let Some(code) = self.failures.pop_front() {
             return (code, Value::Null);
         }
         let path = uri.path();
@@ -164,7 +164,7 @@ impl State {
         }
     }
 
-    /// Server-side apply, as far as it concerns a sole owner.
+    /// Server-side apply, for a single field manager only.
     fn apply(&mut self, path: &str, query: &str, body: &Value) -> (u16, Value) {
         assert!(query.contains("fieldManager=portcullis"), "{query}");
         let known = self.objects.get(path);
@@ -200,7 +200,7 @@ impl State {
             return (200, self.store(path, whole));
         }
         object["status"] = body["status"].clone();
-        for field in &self.lacks {
+        for field in &self.pruned {
             if let Some(fields) = object["status"].as_object_mut() {
                 fields.remove(*field);
             }

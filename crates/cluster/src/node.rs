@@ -1,4 +1,4 @@
-//! The node that we run on.
+//! The node that this process runs on.
 
 use std::sync::Arc;
 
@@ -6,38 +6,34 @@ use k8s_openapi::api::core::v1::Node;
 use kube::{Api, Client};
 use tokio::time::timeout;
 
-use crate::limits::{FIRST_PAUSE, READ_TIMEOUT};
-use crate::pauses::Pauses;
-use crate::signal::Failure;
+use crate::backoff::Backoff;
+use crate::limits::{INITIAL_BACKOFF, READ_TIMEOUT};
+use crate::message::ReadError;
 
-/// The well-known label of nodes that names their zone.
+/// The well-known node label that names the zone.
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// The zone of a node; none if it is labelled with none. Asks until there is an answer.
+/// A node's zone, or `None` if it has no zone label. Retries until the Node can be read.
 pub async fn zone_of(client: Client, node: &str) -> Option<Arc<str>> {
     let nodes = Api::<Node>::all(client);
-    let mut pauses = Pauses::new(FIRST_PAUSE);
-    let mut said = None;
+    let mut backoff = Backoff::new(INITIAL_BACKOFF);
+    let mut last_failure = None;
     loop {
         let failure = match timeout(READ_TIMEOUT, nodes.get_opt(node)).await {
             Ok(Ok(Some(found))) => {
                 let zone = found.metadata.labels.and_then(|mut labels| labels.remove(ZONE));
-                tracing::info!(
-                    node,
-                    zone,
-                    "this proxy prefers the endpoints that are meant for its node and zone"
-                );
+                tracing::info!(node, zone, "preferring endpoints with topology hints for this node and zone");
                 return zone.map(Into::into);
             }
-            Ok(Ok(None)) => Failure { message: "there is no such Node".to_owned(), code: Some(404) },
-            Ok(Err(error)) => Failure::from(&error),
-            Err(_) => Failure { message: format!("no answer within {READ_TIMEOUT:?}"), code: None },
+            Ok(Ok(None)) => ReadError { message: "the Node does not exist".to_owned(), code: Some(404) },
+            Ok(Err(error)) => ReadError::from(&error),
+            Err(_) => ReadError { message: format!("no response within {READ_TIMEOUT:?}"), code: None },
         };
-        if said.as_ref() != Some(&failure) {
-            tracing::warn!(node, "the zone of this node is not known: {}", failure.message);
+        if last_failure.as_ref() != Some(&failure) {
+            tracing::warn!(node, "cannot determine the zone of this node: {}", failure.message);
         }
-        pauses.pause_after(&failure).await;
-        said = Some(failure);
+        backoff.wait_after(&failure).await;
+        last_failure = Some(failure);
     }
 }
 
@@ -49,9 +45,9 @@ mod tests {
     use crate::mock::Cluster;
 
     #[tokio::test(start_paused = true)]
-    async fn a_nodes_zone_is_asked_for_until_it_is_told() {
+    async fn the_zone_lookup_retries_until_the_node_can_be_read() {
         let cluster = Cluster::default();
-        cluster.refuse(&[403, 503]);
+        cluster.fail_with(&[403, 503]);
         let late = cluster.clone();
         tokio::spawn(async move {
             tokio::time::sleep(std::time::Duration::from_secs(60)).await;

@@ -1,21 +1,22 @@
-//! [`Packed`]: JSON that is kept for long and seldom looked at.
+//! [`PackedJson`]: JSON that is kept for long and rarely read.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
-/// A value as text, which takes an eighth of the memory of its tree. A writer keeps two statuses of every route.
+/// A serialized JSON value, which needs an eighth of the memory of a parsed one. The writer keeps two statuses per
+/// route.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Packed(Arc<str>);
+pub struct PackedJson(Arc<str>);
 
-impl Packed {
-    /// Packs a value.
+impl PackedJson {
+    /// Serializes a value.
     #[must_use]
-    pub fn new(value: &Value) -> Packed {
-        Packed(value.to_string().into())
+    pub fn new(value: &Value) -> PackedJson {
+        PackedJson(value.to_string().into())
     }
 
-    /// The value again.
+    /// Parses the value.
     #[must_use]
     pub fn value(&self) -> Value {
         serde_json::from_str(&self.0).unwrap_or_default()

@@ -1,7 +1,7 @@
-//! [`Raw`]: an object as the API server sends it, whatever it holds.
+//! [`RawObject`]: an unvalidated object from the API server.
 //!
-//! Watches read into this type, because nothing that is JSON fails to fit it: a malformed object is reported on
-//! itself and never ends the watch of its kind.
+//! Watches deserialize into this type because it accepts any JSON. A malformed object is reported on its own and
+//! never breaks the watch of its kind.
 
 use kube::core::{ApiResource, DynamicResourceScope, ObjectMeta, PartialObjectMeta, Resource};
 use portcullis_api::{Kind, ObjectKey};
@@ -15,20 +15,20 @@ use std::sync::LazyLock;
 /// Every client-side apply leaves a copy of the object in this annotation.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// An object as the API server sends it.
+/// An unvalidated object from the API server.
 #[derive(Clone)]
-pub(crate) struct Raw {
-    /// What tells objects and versions apart; nothing else of the metadata.
+pub(crate) struct RawObject {
+    /// Only the metadata that identifies the object and its version.
     identity: Box<ObjectMeta>,
-    /// The object without its status, and without what changes though the object does not.
+    /// The object without its status and without bookkeeping metadata that changes on every write.
     pub(crate) written: Value,
-    /// The status, where there is one.
+    /// The status, if any.
     pub(crate) status: Option<Value>,
-    /// Equal for objects that differ in their status alone.
-    pub(crate) print: u64,
+    /// A hash that is equal for objects that differ only in their status.
+    pub(crate) fingerprint: u64,
 }
 
-impl Raw {
+impl RawObject {
     fn new(mut written: Value) -> Self {
         let status = written.as_object_mut().and_then(|fields| fields.remove("status"));
         let identity = Box::new(identity(&written));
@@ -39,10 +39,10 @@ impl Raw {
                 annotations.remove(LAST_APPLIED);
             }
         }
-        Self { print: print(&written), identity, written, status }
+        Self { fingerprint: fingerprint(&written), identity, written, status }
     }
 
-    /// The name; empty in an object that has none.
+    /// The name, or an empty string if there is none.
     pub(crate) fn name(&self) -> &str {
         self.identity.name.as_deref().unwrap_or_default()
     }
@@ -79,36 +79,36 @@ fn identity(object: &Value) -> ObjectMeta {
     }
 }
 
-/// Keyed at random, so that nobody makes two objects whose prints are equal.
-fn print(written: &Value) -> u64 {
+/// Randomly keyed, so that nobody can craft a collision.
+fn fingerprint(written: &Value) -> u64 {
     static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     KEYS.hash_one(written)
 }
 
-impl fmt::Debug for Raw {
-    /// The name alone, so that no Secret is printed.
+impl fmt::Debug for RawObject {
+    /// Prints only the name, so that no Secret is leaked.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl<'de> Deserialize<'de> for Raw {
+impl<'de> Deserialize<'de> for RawObject {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Value::deserialize(deserializer).map(Self::new)
     }
 }
 
-/// Of an object that was asked for its metadata alone.
-impl From<PartialObjectMeta<Self>> for Raw {
+/// For objects from a metadata-only watch.
+impl From<PartialObjectMeta<Self>> for RawObject {
     fn from(partial: PartialObjectMeta<Self>) -> Self {
         let ObjectMeta { name, namespace, uid, resource_version, generation, .. } = partial.metadata;
         let identity =
             ObjectMeta { name, namespace, uid, resource_version, generation, ..ObjectMeta::default() };
-        Self { identity: Box::new(identity), written: Value::Null, status: None, print: 0 }
+        Self { identity: Box::new(identity), written: Value::Null, status: None, fingerprint: 0 }
     }
 }
 
-impl Resource for Raw {
+impl Resource for RawObject {
     type DynamicType = ApiResource;
     type Scope = DynamicResourceScope;
 
@@ -142,19 +142,19 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn raw(value: Value) -> Raw {
+    fn raw(value: Value) -> RawObject {
         serde_json::from_value(value).expect("any JSON fits")
     }
 
     #[test]
-    fn any_json_fits() {
+    fn any_json_deserializes() {
         for value in [json!(null), json!([1]), json!({"metadata": 3}), json!({"metadata": {"name": 7}})] {
             assert_eq!(raw(value).name(), "");
         }
     }
 
     #[test]
-    fn the_print_sees_all_but_the_status_and_who_wrote_when() {
+    fn the_fingerprint_ignores_status_and_bookkeeping_metadata() {
         let object = |version: &str, port: u16, status: &str| {
             raw(json!({
                 "metadata": {"name": "a", "namespace": "n", "resourceVersion": version,
@@ -163,8 +163,8 @@ mod tests {
                 "status": {"phase": status},
             }))
         };
-        assert_eq!(object("1", 80, "x").print, object("2", 80, "y").print);
-        assert_ne!(object("1", 80, "x").print, object("2", 81, "x").print);
+        assert_eq!(object("1", 80, "x").fingerprint, object("2", 80, "y").fingerprint);
+        assert_ne!(object("1", 80, "x").fingerprint, object("2", 81, "x").fingerprint);
         assert_eq!(object("1", 80, "x").resource_version(), "1");
         assert_eq!(object("1", 80, "x").status, Some(json!({"phase": "x"})));
         assert_eq!(object("1", 80, "x").written["metadata"]["annotations"], json!({"k": "v"}));

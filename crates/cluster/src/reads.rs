@@ -1,10 +1,10 @@
-//! Reads of single objects, beside the watches: what one object refers to may reach us later than the object.
+//! Direct reads that complement the watches, since a referenced object may arrive later than its referrer.
 
+use crate::backoff::Backoff;
 use crate::kinds::resource;
-use crate::limits::{FIRST_PAUSE_OF_READS, READ_TIMEOUT};
-use crate::pauses::Pauses;
-use crate::raw::Raw;
-use crate::signal::{Failure, Signal};
+use crate::limits::{INITIAL_READ_BACKOFF, READ_TIMEOUT};
+use crate::message::{FeedMessage, ReadError};
+use crate::raw::RawObject;
 use kube::api::ListParams;
 use kube::{Api, Client};
 use portcullis_api::{Kind, ObjectKey};
@@ -14,64 +14,72 @@ use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Sender;
 use tokio::time::timeout;
 
-/// What must be read before an object can be judged.
+/// Something that must be read before an object can be resolved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Need {
-    /// An object, or that there is none.
+pub(crate) enum Dependency {
+    /// One object, or the confirmation that it does not exist.
     Object(ObjectKey),
     /// The EndpointSlices of a Service.
     EndpointsOf(ObjectKey),
     /// The objects of a kind in a namespace.
-    Within(Kind, Arc<str>),
+    InNamespace(Kind, Arc<str>),
 }
 
-impl Need {
-    /// The kind of what is read.
+impl Dependency {
+    /// The kind that is read.
     pub(crate) fn kind(&self) -> Kind {
         match self {
             Self::Object(key) => key.kind,
             Self::EndpointsOf(_) => Kind::EndpointSlice,
-            Self::Within(kind, _) => *kind,
+            Self::InNamespace(kind, _) => *kind,
         }
     }
 }
 
-/// Reads until there is an answer, and sends it; failures are sent, too.
+/// Retries a read until it succeeds, and sends the result. Failures are sent too.
 pub(crate) async fn read(
     client: Client,
-    need: Need,
+    dependency: Dependency,
     version: &'static str,
-    run: u64,
-    turns: Arc<Semaphore>,
-    signals: Sender<Signal>,
+    task_id: u64,
+    permits: Arc<Semaphore>,
+    messages: Sender<FeedMessage>,
 ) {
-    let mut pauses = Pauses::new(FIRST_PAUSE_OF_READS);
+    let mut backoff = Backoff::new(INITIAL_READ_BACKOFF);
     loop {
-        let answer = {
-            let _turn = turns.acquire().await;
-            timeout(READ_TIMEOUT, ask(&client, &need, version)).await
+        let result = {
+            let _permit = permits.acquire().await;
+            timeout(READ_TIMEOUT, fetch(&client, &dependency, version)).await
         };
-        let failure = match answer {
+        let failure = match result {
             Ok(Ok(found)) => {
-                // Nobody receives when the feed is gone, and then nothing is to be done.
-                let _ = signals.send(Signal::Read { need, run, found }).await;
+                // Sending fails only if the feed was dropped.
+                let _ = messages.send(FeedMessage::Read { dependency, task_id, found }).await;
                 return;
             }
-            Ok(Err(error)) => Failure::from(&error),
-            Err(_) => Failure { message: format!("no answer within {READ_TIMEOUT:?}"), code: None },
+            Ok(Err(error)) => ReadError::from(&error),
+            Err(_) => ReadError { message: format!("no response within {READ_TIMEOUT:?}"), code: None },
         };
-        if signals.send(Signal::ReadFailed { need: need.clone(), run, failure }).await.is_err() {
+        if messages
+            .send(FeedMessage::ReadFailed { dependency: dependency.clone(), task_id, failure })
+            .await
+            .is_err()
+        {
             return;
         }
-        pauses.pause().await;
+        backoff.wait().await;
     }
 }
 
-async fn ask(client: &Client, need: &Need, version: &str) -> Result<Vec<Raw>, kube::Error> {
-    let resource = resource(need.kind(), version);
-    let within = |namespace: &str| Api::<Raw>::namespaced_with(client.clone(), namespace, &resource);
-    match need {
-        Need::Object(key) => {
+async fn fetch(
+    client: &Client,
+    dependency: &Dependency,
+    version: &str,
+) -> Result<Vec<RawObject>, kube::Error> {
+    let resource = resource(dependency.kind(), version);
+    let within = |namespace: &str| Api::<RawObject>::namespaced_with(client.clone(), namespace, &resource);
+    match dependency {
+        Dependency::Object(key) => {
             let api = if key.namespace.is_empty() {
                 Api::all_with(client.clone(), &resource)
             } else {
@@ -79,10 +87,12 @@ async fn ask(client: &Client, need: &Need, version: &str) -> Result<Vec<Raw>, ku
             };
             Ok(api.get_opt(&key.name).await?.into_iter().collect())
         }
-        Need::EndpointsOf(service) => {
+        Dependency::EndpointsOf(service) => {
             let of_service = ListParams::default().labels(&format!("{SERVICE_NAME}={}", service.name));
             Ok(within(&service.namespace).list(&of_service).await?.items)
         }
-        Need::Within(_, namespace) => Ok(within(namespace).list(&ListParams::default()).await?.items),
+        Dependency::InNamespace(_, namespace) => {
+            Ok(within(namespace).list(&ListParams::default()).await?.items)
+        }
     }
 }

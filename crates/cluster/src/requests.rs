@@ -1,4 +1,4 @@
-//! Requests to the API server, as JSON, and how they are refused.
+//! JSON requests to the API server, and their errors.
 
 use std::time::Duration;
 
@@ -10,61 +10,61 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::kinds::resource;
-use crate::raw::Raw;
+use crate::raw::RawObject;
 
-/// Why the API server did not do what it was asked.
+/// Why an API request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
-    /// The object has changed meanwhile, or exists already.
-    #[error("the object has changed meanwhile")]
+pub(crate) enum ApiError {
+    /// The object was modified concurrently, or already exists.
+    #[error("the object was modified concurrently")]
     Conflict,
-    /// There is no such object, or no such kind.
-    #[error("there is no such object")]
-    Gone,
-    /// Anything else that was answered.
+    /// The object or its kind does not exist.
+    #[error("the object does not exist")]
+    NotFound,
+    /// Any other error response.
     #[error("{message} ({code})")]
-    Refused {
+    Status {
         /// The HTTP status.
         code: u16,
-        /// What the API server says about it.
+        /// The API server's message.
         message: String,
     },
-    /// There was no answer that could be read.
-    #[error("no answer of the API server: {0}")]
-    Unanswered(String),
+    /// No valid response was received.
+    #[error("no response from the API server: {0}")]
+    NoResponse(String),
 }
 
-impl Refusal {
-    /// No answer in time.
-    pub(crate) fn silence(patience: Duration) -> Refusal {
-        Refusal::Unanswered(format!("waited {} s", patience.as_secs()))
+impl ApiError {
+    /// The request timed out.
+    pub(crate) fn timeout(after: Duration) -> ApiError {
+        ApiError::NoResponse(format!("timed out after {} s", after.as_secs()))
     }
 
-    /// An answer that is no object.
-    pub(crate) fn unreadable() -> Refusal {
-        Refusal::Unanswered("it answered something that is no object".to_owned())
+    /// The response is not an object.
+    pub(crate) fn not_an_object() -> ApiError {
+        ApiError::NoResponse("the body is not an object".to_owned())
     }
 
-    /// The HTTP status, or 0 where there was no answer: what failures are told apart by.
+    /// The HTTP status, or 0 if there was no response. Used to group errors.
     pub(crate) fn code(&self) -> u16 {
         match self {
             Self::Conflict => 409,
-            Self::Gone => 404,
-            Self::Refused { code, .. } => *code,
-            Self::Unanswered(_) => 0,
+            Self::NotFound => 404,
+            Self::Status { code, .. } => *code,
+            Self::NoResponse(_) => 0,
         }
     }
 }
 
-impl From<kube::Error> for Refusal {
-    fn from(error: kube::Error) -> Refusal {
+impl From<kube::Error> for ApiError {
+    fn from(error: kube::Error) -> ApiError {
         match error {
-            kube::Error::Api(status) if status.code == 409 => Refusal::Conflict,
-            kube::Error::Api(status) if status.code == 404 || status.code == 410 => Refusal::Gone,
+            kube::Error::Api(status) if status.code == 409 => ApiError::Conflict,
+            kube::Error::Api(status) if status.code == 404 || status.code == 410 => ApiError::NotFound,
             kube::Error::Api(status) => {
-                Refusal::Refused { code: status.code, message: status.message.clone() }
+                ApiError::Status { code: status.code, message: status.message.clone() }
             }
-            other => Refusal::Unanswered(other.to_string()),
+            other => ApiError::NoResponse(other.to_string()),
         }
     }
 }
@@ -72,11 +72,11 @@ impl From<kube::Error> for Refusal {
 /// The path of an object in a served version, such as `/apis/gateway.networking.k8s.io/v1/…`.
 pub(crate) fn path(key: &ObjectKey, version: &str) -> String {
     let namespace = key.kind.is_namespaced().then_some(&*key.namespace);
-    format!("{}/{}", Raw::url_path(&resource(key.kind, version), namespace), key.name)
+    format!("{}/{}", RawObject::url_path(&resource(key.kind, version), namespace), key.name)
 }
 
 /// Reads an object.
-pub(crate) async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, Refusal> {
+pub(crate) async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, ApiError> {
     send(client, Method::GET, path, "application/json", &Value::Null).await
 }
 
@@ -85,34 +85,34 @@ pub(crate) async fn put<T: DeserializeOwned>(
     client: &Client,
     path: &str,
     body: &Value,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     send(client, Method::PUT, path, "application/json", body).await
 }
 
-/// Creates an object in a collection; [`Refusal::Conflict`] if there is one of its name.
+/// Creates an object in a collection. Fails with [`ApiError::Conflict`] if the name is taken.
 pub(crate) async fn post<T: DeserializeOwned>(
     client: &Client,
     path: &str,
     body: &Value,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     send(client, Method::POST, path, "application/json", body).await
 }
 
-/// Makes an object be so by server-side apply; [`Refusal::Conflict`] if fields are others' and it is not forced.
-pub(crate) async fn apply(client: &Client, path: &str, body: &Value) -> Result<(), Refusal> {
+/// Server-side apply. Fails with [`ApiError::Conflict`] if other managers own the fields and it is not forced.
+pub(crate) async fn apply(client: &Client, path: &str, body: &Value) -> Result<(), ApiError> {
     let applied = send::<Value>(client, Method::PATCH, path, "application/apply-patch+yaml", body).await;
     applied.map(|_| ())
 }
 
-/// Deletes the object of this uid; [`Refusal::Conflict`] if another one has its name.
-pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(), Refusal> {
+/// Deletes the object with this uid. Fails with [`ApiError::Conflict`] if another object has its name.
+pub(crate) async fn delete(client: &Client, path: &str, uid: &str) -> Result<(), ApiError> {
     let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
     send::<Value>(client, Method::DELETE, path, "application/json", &options).await.map(|_| ())
 }
 
-/// An object as JSON.
-pub(crate) fn to_json(object: &impl Serialize) -> Result<Value, Refusal> {
-    serde_json::to_value(object).map_err(|error| Refusal::Unanswered(error.to_string()))
+/// Serializes an object.
+pub(crate) fn to_json(object: &impl Serialize) -> Result<Value, ApiError> {
+    serde_json::to_value(object).map_err(|error| ApiError::NoResponse(error.to_string()))
 }
 
 async fn send<T: DeserializeOwned>(
@@ -121,9 +121,9 @@ async fn send<T: DeserializeOwned>(
     path: &str,
     content_type: &str,
     body: &Value,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
     let request = Request::builder().method(method).uri(path).header("content-type", content_type).body(body);
-    let request = request.map_err(|error| Refusal::Unanswered(error.to_string()))?;
+    let request = request.map_err(|error| ApiError::NoResponse(error.to_string()))?;
     Ok(client.request(request).await?)
 }

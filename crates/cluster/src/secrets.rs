@@ -1,4 +1,4 @@
-//! A Secret that every controller follows, and that the one that leads keeps.
+//! A Secret that every controller watches and the leader maintains.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::watch::Receiver;
 
-use crate::requests::Refusal;
+use crate::requests::ApiError;
 use crate::watch;
 
-/// A Secret as the API server holds it.
+/// A Secret as stored by the API server.
 #[derive(Clone, Debug, PartialEq)]
-pub struct HeldSecret {
+pub struct ObservedSecret {
     object: Secret,
 }
 
-impl HeldSecret {
-    /// What it holds.
+impl ObservedSecret {
+    /// Its data.
     #[must_use]
     pub fn data(&self) -> BTreeMap<String, Vec<u8>> {
         let data = self.object.data.iter().flatten();
@@ -29,34 +29,34 @@ impl HeldSecret {
     }
 }
 
-/// One Secret.
+/// A handle for reading, watching and writing one Secret.
 #[derive(Clone)]
-pub struct KeptSecret {
+pub struct ManagedSecret {
     secrets: Api<Secret>,
-    /// With what it is made.
+    /// The metadata that it is created with.
     metadata: ObjectMeta,
 }
 
-impl KeptSecret {
-    /// The Secret of this name.
+impl ManagedSecret {
+    /// The Secret with this name.
     #[must_use]
-    pub fn new(client: Client, namespace: &str, name: &str) -> KeptSecret {
+    pub fn new(client: Client, namespace: &str, name: &str) -> ManagedSecret {
         let metadata = ObjectMeta {
             name: Some(name.to_owned()),
             namespace: Some(namespace.to_owned()),
             ..ObjectMeta::default()
         };
-        KeptSecret { secrets: Api::namespaced(client, namespace), metadata }
+        ManagedSecret { secrets: Api::namespaced(client, namespace), metadata }
     }
 
-    /// One that belongs to another object, and goes with it.
+    /// A Secret that another object owns, and that is garbage-collected with it.
     ///
     /// # Errors
-    /// When the metadata are none.
-    pub fn owned(client: Client, metadata: &Value) -> Result<KeptSecret, serde_json::Error> {
+    /// If `metadata` is not valid object metadata.
+    pub fn owned(client: Client, metadata: &Value) -> Result<ManagedSecret, serde_json::Error> {
         let metadata = ObjectMeta::deserialize(metadata)?;
         let secrets = Api::namespaced(client, metadata.namespace.as_deref().unwrap_or_default());
-        Ok(KeptSecret { secrets, metadata })
+        Ok(ManagedSecret { secrets, metadata })
     }
 
     fn name(&self) -> &str {
@@ -66,10 +66,10 @@ impl KeptSecret {
     /// Reads it once.
     ///
     /// # Errors
-    /// Why it cannot be read, in one line; or that there is one of the name which belongs to somebody else.
-    pub async fn read(&self) -> Result<Option<HeldSecret>, String> {
+    /// A one-line cause, if the read fails or the Secret belongs to another owner.
+    pub async fn read(&self) -> Result<Option<ObservedSecret>, String> {
         let read = self.secrets.get_opt(self.name()).await;
-        let read = read.map_err(|error| Refusal::from(error).to_string())?;
+        let read = read.map_err(|error| ApiError::from(error).to_string())?;
         let is_ours = |object: &Secret| {
             object
                 .metadata
@@ -80,41 +80,41 @@ impl KeptSecret {
                 .any(|owner| self.owners().iter().any(|ours| ours.uid == owner.uid))
         };
         if read.as_ref().is_some_and(|object| !self.owners().is_empty() && !is_ours(object)) {
-            return Err("there is a Secret of this name that belongs to somebody else".to_owned());
+            return Err("a Secret with this name belongs to another owner".to_owned());
         }
-        Ok(read.map(|object| HeldSecret { object }))
+        Ok(read.map(|object| ObservedSecret { object }))
     }
 
     fn owners(&self) -> &[OwnerReference] {
         self.metadata.owner_references.as_deref().unwrap_or_default()
     }
 
-    /// Watches it on the current runtime, until nobody wants to know. What is received is nothing until the API server has
-    /// answered, and then whether there is one.
+    /// Watches it on the current runtime until the receiver is dropped. The outer `Option` is `None` until the API
+    /// server has responded; the inner one is `None` if the Secret does not exist.
     #[must_use]
-    pub fn follow(&self) -> Receiver<Option<Option<HeldSecret>>> {
+    pub fn watch(&self) -> Receiver<Option<Option<ObservedSecret>>> {
         let namespace = self.metadata.namespace.as_deref().unwrap_or_default();
         let subject = format!("Secret {namespace}/{}", self.name());
         watch::one(self.secrets.clone(), self.name(), subject, |read| {
-            read.map(|object| HeldSecret { object })
+            read.map(|object| ObservedSecret { object })
         })
     }
 
-    /// Writes what it shall hold, unless it is no longer as it was when this was decided.
+    /// Writes the data, unless the Secret has changed since `observed` was read.
     ///
     /// # Errors
-    /// Why it was not written, in one line.
+    /// A one-line cause, if the write fails.
     pub async fn write(
         &self,
-        held: Option<&HeldSecret>,
+        observed: Option<&ObservedSecret>,
         data: &BTreeMap<&'static str, String>,
     ) -> Result<(), String> {
         let bytes =
             |(name, text): (&&str, &String)| ((*name).to_owned(), ByteString(text.clone().into_bytes()));
         let data = Some(data.iter().map(bytes).collect());
-        let written = match held {
-            Some(held) => {
-                let object = Secret { data, ..held.object.clone() };
+        let written = match observed {
+            Some(observed) => {
+                let object = Secret { data, ..observed.object.clone() };
                 self.secrets.replace(self.name(), &PostParams::default(), &object).await
             }
             None => {
@@ -122,6 +122,6 @@ impl KeptSecret {
                 self.secrets.create(&PostParams::default(), &object).await
             }
         };
-        written.map(|_| ()).map_err(|error| Refusal::from(error).to_string())
+        written.map(|_| ()).map_err(|error| ApiError::from(error).to_string())
     }
 }

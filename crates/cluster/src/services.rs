@@ -1,17 +1,18 @@
-//! A Service for each Gateway of ours, so that clients in the cluster reach it by name.
+//! A Service for each of our Gateways, so that in-cluster clients can reach it by name.
 //!
-//! The Service has no selector; EndpointSlices beside it hold the Gateway's addresses. They live in the Gateway's
-//! namespace, belong to it by owner reference, so that they go with it, and carry its `spec.infrastructure`'s labels
-//! and annotations (GEP-1762, GEP-1867). What does not belong to the Gateway is never touched, whatever its name.
+//! The Service has no selector; its EndpointSlices hold the Gateway's addresses. Both live in the Gateway's
+//! namespace, are garbage-collected through an owner reference, and carry the labels and annotations of
+//! `spec.infrastructure` (GEP-1762, GEP-1867). An object that the Gateway does not own is never modified, even if
+//! its name matches.
 //!
-//! Read in this order: [`ServiceWriter`], `wanted` (what there shall be), `names`, `difference` (what is to be done).
+//! Read in this order: [`ServiceWriter`], `desired` (the objects), `names`, `diff` (the actions needed).
 
-mod difference;
-mod in_cluster;
+mod cluster_ips;
+mod desired;
+mod diff;
 mod names;
 #[cfg(test)]
 mod tests;
-mod wanted;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -24,78 +25,78 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
-use crate::flights::{Clearance, Flights};
-use crate::requests::{self, Refusal};
-use crate::writer::{FIELD_MANAGER, pace};
-use difference::{Action, Sent};
-pub use in_cluster::InCluster;
+use crate::requests::{self, ApiError};
+use crate::write_tasks::{CancellationToken, WriteTasks};
+use crate::writer::{FIELD_MANAGER, retry};
+pub use cluster_ips::ClusterIpTracker;
+use diff::{Action, SentAction};
 
-/// Requests in flight at once.
-const FLIGHTS: usize = 8;
-/// How long an answer is waited for.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENT_REQUESTS: usize = 8;
+/// The request timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Keeps the Services of Gateways as they shall be, while this controller leads.
+/// Reconciles the Services of Gateways while this controller is the leader.
 pub struct ServiceWriter {
     client: Client,
     controllers: Vec<Arc<str>>,
     leading: watch::Receiver<bool>,
-    /// What there shall be.
-    wanted: HashSet<ObjectKey>,
-    /// What was asked last about each object, and what was known of it then.
-    sent: HashMap<ObjectKey, Sent>,
-    flights: Flights<ObjectKey>,
+    /// The objects that should exist.
+    desired: HashSet<ObjectKey>,
+    /// The last action for each object, and the object's state at that time.
+    sent: HashMap<ObjectKey, SentAction>,
+    tasks: WriteTasks<ObjectKey>,
     permits: Arc<Semaphore>,
 }
 
 impl ServiceWriter {
-    /// Nothing is written yet. `controllers` are the `controllerName`s of the classes that are ours.
+    /// Creates a writer without writing anything. `controllers` are the `controllerName`s of our classes.
     #[must_use]
     pub fn new(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> ServiceWriter {
-        let permits = Arc::new(Semaphore::new(FLIGHTS));
+        let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS));
         ServiceWriter {
             client,
             controllers,
             leading,
-            wanted: HashSet::new(),
+            desired: HashSet::new(),
             sent: HashMap::new(),
-            flights: Flights::new(),
+            tasks: WriteTasks::new(),
             permits,
         }
     }
 
-    /// Whether these changes can make a difference.
+    /// Whether these changes can affect the Services.
     #[must_use]
-    pub fn is_touched_by(&self, changes: &ChangeSet) -> bool {
+    pub fn is_affected_by(&self, changes: &ChangeSet) -> bool {
         let object = |key: &ObjectKey| match key.kind {
             Kind::Gateway | Kind::GatewayClass | Kind::ListenerSet => true,
-            Kind::Service | Kind::EndpointSlice => self.wanted.contains(key) || self.sent.contains_key(key),
+            Kind::Service | Kind::EndpointSlice => self.desired.contains(key) || self.sent.contains_key(key),
             _ => false,
         };
         let report = |key: &ReportKey| !matches!(key, ReportKey::Refused(_) | ReportKey::Published);
         changes.objects.iter().any(object) || changes.reports.iter().any(report)
     }
 
-    /// Compares what is there with what shall be there, and starts on the current runtime what is to be done.
+    /// Compares the live objects with the desired ones, and starts the needed writes on the current runtime.
     ///
-    /// Call it with a complete store, after each change that touches it and after each change of leadership.
-    /// `accepted` says whether a ListenerSet is accepted: ports of others are not exposed.
+    /// Call it with a synced store, after each change that affects it and after each change of leadership.
+    /// `accepted` says whether a ListenerSet is accepted; only the ports of accepted ones are exposed.
     pub fn update(&mut self, store: &Store, accepted: &dyn Fn(&ObjectKey) -> bool) {
         if !*self.leading.borrow_and_update() {
-            self.flights.abort();
+            self.tasks.abort();
             self.sent.clear();
             return;
         }
-        let (wanted, sent) = (&mut self.wanted, &mut self.sent);
-        let actions = difference::actions(store, &self.controllers, accepted, wanted, sent);
-        self.flights.retain(|key| sent.contains_key(key));
+        let (desired, sent) = (&mut self.desired, &mut self.sent);
+        let actions = diff::actions(store, &self.controllers, accepted, desired, sent);
+        self.tasks.retain(|key| sent.contains_key(key));
         for action in actions {
-            self.flights.begin(action.key().clone(), |clearance| {
-                carry_out(
+            self.tasks.begin(action.key().clone(), |cancellation| {
+                execute(
                     self.client.clone(),
                     Arc::clone(&self.permits),
                     self.leading.clone(),
-                    clearance,
+                    cancellation,
                     action,
                 )
             });
@@ -103,32 +104,32 @@ impl ServiceWriter {
     }
 }
 
-/// Tries until it succeeds or is called off, another one owns the object, or this controller leads no more.
-async fn carry_out(
+/// Retries until the action succeeds or is cancelled, another owner has the object, or leadership is lost.
+async fn execute(
     client: Client,
     permits: Arc<Semaphore>,
     mut leading: watch::Receiver<bool>,
-    mut clearance: Clearance,
+    mut cancellation: CancellationToken,
     action: Action,
 ) {
     let work = async {
-        let mut delays = pace::delays();
+        let mut delays = retry::delays();
         loop {
-            let Some(Ok(permit)) = clearance.wait(permits.acquire()).await else { return };
-            let result = tokio::time::timeout(PATIENCE, attempt(&client, &action)).await;
+            let Some(Ok(permit)) = cancellation.wait(permits.acquire()).await else { return };
+            let result = tokio::time::timeout(REQUEST_TIMEOUT, attempt(&client, &action)).await;
             drop(permit);
-            match result.unwrap_or_else(|_| Err(Refusal::silence(PATIENCE))) {
+            match result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))) {
                 Ok(()) => return,
-                // Somebody was faster; the watch tells who, and then it is judged again.
-                Err(refusal @ (Refusal::Conflict | Refusal::Gone)) => {
-                    warn!(object = %action.key(), %refusal, "a Service of a Gateway is not written");
+                // Another client won the race. The watch will report it, and the object is then reconciled again.
+                Err(error @ (ApiError::Conflict | ApiError::NotFound)) => {
+                    warn!(object = %action.key(), refusal = %error, "cannot write a Gateway's Service");
                     return;
                 }
-                Err(refusal) => {
-                    warn!(object = %action.key(), %refusal, "a Service of a Gateway is not written; it is tried again");
+                Err(error) => {
+                    warn!(object = %action.key(), refusal = %error, "cannot write a Gateway's Service, retrying");
                 }
             }
-            clearance.wait(tokio::time::sleep(delays.next().unwrap_or(PATIENCE))).await;
+            cancellation.wait(tokio::time::sleep(delays.next().unwrap_or(REQUEST_TIMEOUT))).await;
         }
     };
     tokio::select! {
@@ -137,23 +138,23 @@ async fn carry_out(
     }
 }
 
-async fn attempt(client: &Client, action: &Action) -> Result<(), Refusal> {
+async fn attempt(client: &Client, action: &Action) -> Result<(), ApiError> {
     let path = requests::path(action.key(), "v1");
     match action {
         Action::Create { body, .. } => {
             match requests::get::<Value>(client, &path).await {
-                Err(Refusal::Gone) => {}
-                Err(refusal) => return Err(refusal),
-                Ok(_) => return Err(Refusal::Conflict),
+                Err(ApiError::NotFound) => {}
+                Err(error) => return Err(error),
+                Ok(_) => return Err(ApiError::Conflict),
             }
-            // Not forced, so that fields of an object that appears in this very moment are not taken over.
+            // Not forced, so that the fields of a concurrently created object are not taken over.
             requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await
         }
         Action::Update { body, .. } => {
             requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}&force=true"), body).await
         }
         Action::Delete { uid, .. } => match requests::delete(client, &path, uid).await {
-            Err(Refusal::Gone) => Ok(()),
+            Err(ApiError::NotFound) => Ok(()),
             other => other,
         },
     }

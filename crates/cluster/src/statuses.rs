@@ -1,16 +1,16 @@
-//! What is written into an object's `status`: ours, beside what others have put there.
+//! Merges our part of an object's `status` with what other controllers wrote.
 //!
-//! Pure. [`merge`] takes the status as it was read and the one that we want, [`withdraw()`] takes back what we wrote
-//! on an object that is no more our concern. Both answer what to write, or that nothing differs.
+//! No I/O. [`merge`] takes the live status and the desired one. [`withdraw()`] removes what we wrote from an object
+//! that we no longer manage. Both return the status to write, or that nothing changed.
 //!
-//! What is not ours comes back unchanged in every field. `status.parents` and `status.ancestors` name the owner of
-//! each entry; conditions name none, so ours are the types that we define for the kind and level ([`Level`]).
+//! Other controllers' parts are preserved in every field. Entries of `status.parents` and `status.ancestors` name
+//! their owner. Conditions do not, so we own the types that we define for the kind and level ([`Level`]).
 
 mod conditions;
 mod entries;
-mod lacks;
 mod level;
 mod listeners;
+mod pruned;
 mod withdraw;
 
 use std::sync::Arc;
@@ -18,45 +18,45 @@ use std::sync::Arc;
 use portcullis_api::Kind;
 use serde_json::{Map, Value};
 
-pub(crate) use lacks::Lacks;
+pub(crate) use pruned::PrunedFields;
 pub(crate) use withdraw::{names_no_owner, withdraw};
 
 use level::Level;
 
-/// Who writes, when, and what the API server keeps of it.
+/// The inputs of a merge besides the statuses.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Author<'a> {
+pub(crate) struct MergeContext<'a> {
     /// The `controllerName`s whose entries are ours.
     pub(crate) controllers: &'a [Arc<str>],
-    /// The time for conditions whose status flips, as RFC 3339 has it.
+    /// The RFC 3339 timestamp for conditions whose status changes.
     pub(crate) now: &'a str,
-    /// Fields that the served schema lacks.
-    pub(crate) lacks: &'a Lacks,
+    /// Fields that the served schema pruned.
+    pub(crate) pruned: &'a PrunedFields,
 }
 
-/// What is to be done about an object's status.
+/// The result of a merge.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Merge {
-    /// Nothing differs.
+pub(crate) enum MergeResult {
+    /// Nothing changed.
     Unchanged,
-    /// A condition of ours was judged on a newer generation than ours: our copy is stale, and a newer one is on its
-    /// way (`docs/reference/semantics.md` §4).
+    /// One of our conditions has a newer `observedGeneration`, so our copy of the object is stale and an update
+    /// will arrive (`docs/reference/semantics.md` §4).
     Stale,
-    /// This is the status to write.
+    /// The status to write.
     Write(Value),
 }
 
-impl Merge {
-    fn of(before: &Value, after: Map<String, Value>) -> Merge {
+impl MergeResult {
+    fn of(before: &Value, after: Map<String, Value>) -> MergeResult {
         let same = match before {
             Value::Object(before) => *before == after,
             _ => after.values().all(|value| value.as_array().is_some_and(Vec::is_empty)),
         };
-        if same { Merge::Unchanged } else { Merge::Write(Value::Object(after)) }
+        if same { MergeResult::Unchanged } else { MergeResult::Write(Value::Object(after)) }
     }
 }
 
-/// Fields of a status that the controller of the object owns whole, besides its lists of conditions.
+/// The status fields, besides conditions, that the object's controller owns entirely.
 fn own_fields(kind: Kind) -> &'static [&'static str] {
     match kind {
         Kind::GatewayClass => &["supportedFeatures"],
@@ -65,51 +65,56 @@ fn own_fields(kind: Kind) -> &'static [&'static str] {
     }
 }
 
-/// The status to write so that `desired` holds beside what others wrote.
+/// Merges `desired` into the live status, preserving what others wrote.
 ///
-/// `before` is `status` as read (null where there is none), `desired` has no `lastTransitionTime`s, and `generation`
-/// is the object's `metadata.generation` as read with `before`.
+/// `before` is the live `status` (null if there is none), `desired` has no `lastTransitionTime`s, and `generation`
+/// is the `metadata.generation` that was read together with `before`.
 pub(crate) fn merge(
     kind: Kind,
     generation: i64,
     before: &Value,
     desired: &Value,
-    author: &Author<'_>,
-) -> Merge {
+    context: &MergeContext<'_>,
+) -> MergeResult {
     let mut desired = desired.clone();
-    author.lacks.strip(&mut desired);
-    let judged = judged_generation(&desired).unwrap_or(generation);
+    context.pruned.strip(&mut desired);
+    let observed_generation = max_observed_generation(&desired).unwrap_or(generation);
     let mut after = before.as_object().cloned().unwrap_or_default();
-    let ours = Ours { kind, judged, author };
+    let merger = Merger { kind, observed_generation, context };
     let merged = match kind {
         Kind::GatewayClass | Kind::Backend | Kind::Gateway | Kind::ListenerSet => {
-            ours.holder(before, &desired, &mut after)
+            merger.top_level(before, &desired, &mut after)
         }
-        kind if kind.is_policy() => ours.entries(&entries::ANCESTORS, before, &desired, &mut after),
-        Kind::EnvoyProxy => ours.entries(&entries::USERS, before, &desired, &mut after),
-        _ => ours.entries(&entries::PARENTS, before, &desired, &mut after),
+        kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, before, &desired, &mut after),
+        Kind::EnvoyProxy => merger.entries(&entries::ENVOY_PROXY_ANCESTORS, before, &desired, &mut after),
+        _ => merger.entries(&entries::PARENTS, before, &desired, &mut after),
     };
     match merged {
-        Ok(()) => Merge::of(before, after),
-        Err(Newer) => Merge::Stale,
+        Ok(()) => MergeResult::of(before, after),
+        Err(NewerGeneration) => MergeResult::Stale,
     }
 }
 
-/// A condition of ours was judged on a newer generation.
+/// One of our conditions has a newer `observedGeneration` than the desired status.
 #[derive(Debug)]
-struct Newer;
+struct NewerGeneration;
 
-/// The status that we want, on its way into what is there.
-struct Ours<'a> {
+/// Merges one desired status into a live one.
+struct Merger<'a> {
     kind: Kind,
-    /// The generation that the desired status was judged on.
-    judged: i64,
-    author: &'a Author<'a>,
+    /// The generation that the desired status was computed from.
+    observed_generation: i64,
+    context: &'a MergeContext<'a>,
 }
 
-impl Ours<'_> {
-    /// A status with conditions, and perhaps listeners, of its own.
-    fn holder(&self, before: &Value, desired: &Value, after: &mut Map<String, Value>) -> Result<(), Newer> {
+impl Merger<'_> {
+    /// Merges a status that has top-level conditions, and possibly listeners.
+    fn top_level(
+        &self,
+        before: &Value,
+        desired: &Value,
+        after: &mut Map<String, Value>,
+    ) -> Result<(), NewerGeneration> {
         for field in own_fields(self.kind) {
             match desired.get(field) {
                 Some(value) => after.insert((*field).to_owned(), value.clone()),
@@ -127,8 +132,8 @@ impl Ours<'_> {
     }
 }
 
-/// The newest generation that a status says it was judged on.
-fn judged_generation(status: &Value) -> Option<i64> {
+/// The highest `observedGeneration` in a status.
+fn max_observed_generation(status: &Value) -> Option<i64> {
     let mut holders = vec![status];
     for field in ["listeners", entries::PARENTS.field, entries::ANCESTORS.field] {
         holders.extend(list(status, field));
@@ -137,7 +142,7 @@ fn judged_generation(status: &Value) -> Option<i64> {
     conditions.filter_map(conditions::observed_generation).max()
 }
 
-/// A field that holds a list; empty where it is absent.
+/// The list in a field, or an empty one if the field is absent.
 fn list<'a>(holder: &'a Value, field: &str) -> &'a [Value] {
     holder.get(field).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }

@@ -1,8 +1,8 @@
-//! One watch: a list and what changes after it, for as long as it is wanted.
+//! List and watch, with retries.
 
-use crate::limits::{FIRST_PAUSE, SILENCE_OF_STREAMED_LISTS};
-use crate::pauses::Pauses;
-use crate::signal::{Event, Failure};
+use crate::backoff::Backoff;
+use crate::limits::{INITIAL_BACKOFF, STREAMING_LIST_IDLE_TIMEOUT};
+use crate::message::{Event, ReadError};
 use futures::{Stream, StreamExt};
 use kube::core::Resource;
 use kube::runtime::WatchStreamExt;
@@ -15,11 +15,11 @@ use tokio::sync::mpsc::Sender;
 use tokio::sync::watch::{self, Receiver};
 use tokio::time::timeout;
 
-/// Watches everything of a resource, or what has certain labels, and sends what `wrap` makes of it, until nobody receives. `O` is what is kept of an
-/// object.
+/// Watches all objects of a resource, or those with certain labels, and sends each event through `wrap` until the
+/// receiver is dropped. `O` is the type that objects are converted to.
 ///
-/// Whatever fails is tried again, with pauses; after an interruption the watch goes on where it was, and lists anew
-/// only when the API server no longer knows what has happened since (410).
+/// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again only if its
+/// resource version has expired (410).
 pub(crate) async fn follow<K, O, T>(
     api: Api<K>,
     labels: Option<&str>,
@@ -28,16 +28,18 @@ pub(crate) async fn follow<K, O, T>(
 ) where
     K: Resource + Clone + DeserializeOwned + Debug + Send + Into<O> + 'static,
 {
-    let mut pauses = Pauses::new(FIRST_PAUSE);
-    let mut way = Way::Streamed;
-    while let End::OtherWay = attempt(&api, config(way, labels), way, &mut pauses, &events, &wrap).await {
-        way = Way::Paged;
+    let mut backoff = Backoff::new(INITIAL_BACKOFF);
+    let mut mode = ListMode::Streaming;
+    while let WatchEnd::ListModeUnsupported =
+        attempt(&api, config(mode, labels), mode, &mut backoff, &events, &wrap).await
+    {
+        mode = ListMode::Paginated;
     }
 }
 
-/// Watches one object on the current runtime and tells what `read` makes of it, until nobody wants to know. What is
-/// received is nothing until the API server has answered; `read` is given nothing where there is no such object. `subject`
-/// is what the object is to people.
+/// Watches one object on the current runtime and publishes the result of `read`, until the receiver is dropped. The
+/// value is `None` until the API server has responded. `read` gets `None` if the object does not exist. `subject`
+/// names the object in logs.
 pub(crate) fn one<K, T>(
     api: Api<K>,
     name: &str,
@@ -48,23 +50,23 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Send + Sync + 'static,
 {
-    let (tell, told) = watch::channel(None);
+    let (sender, receiver) = watch::channel(None);
     let mut events = watcher::watch_object(api, name).default_backoff().boxed();
     let follow = async move {
         loop {
             let event = tokio::select! {
                 event = events.next() => event,
-                () = tell.closed() => return,
+                () = sender.closed() => return,
             };
             match event {
-                Some(Ok(object)) => drop(tell.send_replace(Some(read(object)))),
-                Some(Err(error)) => tracing::warn!(%error, "{subject} cannot be watched; it is tried again"),
+                Some(Ok(object)) => drop(sender.send_replace(Some(read(object)))),
+                Some(Err(error)) => tracing::warn!(%error, "cannot watch {subject}, retrying"),
                 None => return,
             }
         }
     };
     tokio::spawn(follow);
-    told
+    receiver
 }
 
 /// The objects of a resource in all namespaces.
@@ -75,76 +77,76 @@ where
     Api::all_with(client, resource)
 }
 
-/// How a list comes.
+/// How the initial list is fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    /// As the beginning of the watch: cheap for the API server and for us, and not known to all API servers.
-    Streamed,
+enum ListMode {
+    /// As the first events of the watch. Cheaper for both sides, but not supported by every API server.
+    Streaming,
     /// In pages, before the watch.
-    Paged,
+    Paginated,
 }
 
-/// Why a watch has ended.
-enum End {
-    /// This API server does not have lists in this way.
-    OtherWay,
-    /// Nobody receives.
-    Unwanted,
+/// Why a watch ended.
+enum WatchEnd {
+    /// The API server does not support this list mode.
+    ListModeUnsupported,
+    /// The receiver was dropped.
+    ReceiverDropped,
 }
 
-fn config(way: Way, labels: Option<&str>) -> Config {
+fn config(mode: ListMode, labels: Option<&str>) -> Config {
     let config = Config { label_selector: labels.map(str::to_owned), ..Config::default() };
-    match way {
-        Way::Streamed => config.streaming_lists(),
-        Way::Paged => config,
+    match mode {
+        ListMode::Streaming => config.streaming_lists(),
+        ListMode::Paginated => config,
     }
 }
 
 async fn attempt<K, O, T>(
     api: &Api<K>,
     config: Config,
-    way: Way,
-    pauses: &mut Pauses,
+    mode: ListMode,
+    backoff: &mut Backoff,
     events: &Sender<T>,
     wrap: &(impl Fn(Event<O>) -> T + Send),
-) -> End
+) -> WatchEnd
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + Into<O> + 'static,
 {
     let mut stream = pin!(watcher::watcher(api.clone(), config));
     let mut is_listing = false;
     loop {
-        let event = match next(&mut stream, is_listing && way == Way::Streamed).await {
+        let event = match next(&mut stream, is_listing && mode == ListMode::Streaming).await {
             Some(Ok(event)) => event,
             Some(Err(error)) => {
-                let failure = Failure::from(&error);
-                if way == Way::Streamed && matches!(failure.code, Some(400 | 422)) {
-                    return End::OtherWay;
+                let failure = ReadError::from(&error);
+                if mode == ListMode::Streaming && matches!(failure.code, Some(400 | 422)) {
+                    return WatchEnd::ListModeUnsupported;
                 }
                 if events.send(wrap(Event::Failed(failure.clone()))).await.is_err() {
-                    return End::Unwanted;
+                    return WatchEnd::ReceiverDropped;
                 }
-                pauses.pause_after(&failure).await;
+                backoff.wait_after(&failure).await;
                 continue;
             }
-            None => return End::OtherWay,
+            None => return WatchEnd::ListModeUnsupported,
         };
         match event {
-            watcher::Event::Init if is_listing => pauses.pause().await, // the last one has not come to its end
+            watcher::Event::Init if is_listing => backoff.wait().await, // the previous list did not complete
             watcher::Event::Init | watcher::Event::InitApply(_) => {}
-            _ => pauses.reset(),
+            _ => backoff.reset(),
         }
         is_listing = matches!(event, watcher::Event::Init | watcher::Event::InitApply(_));
         if events.send(wrap(translate(event))).await.is_err() {
-            return End::Unwanted;
+            return WatchEnd::ReceiverDropped;
         }
     }
 }
 
-/// The next event; none when a list that should be streamed stays silent.
-async fn next<S: Stream + Unpin>(stream: &mut S, is_streamed_list: bool) -> Option<S::Item> {
-    if is_streamed_list {
-        timeout(SILENCE_OF_STREAMED_LISTS, stream.next()).await.ok().flatten()
+/// The next event, or `None` if a streaming list stays idle.
+async fn next<S: Stream + Unpin>(stream: &mut S, is_streaming_list: bool) -> Option<S::Item> {
+    if is_streaming_list {
+        timeout(STREAMING_LIST_IDLE_TIMEOUT, stream.next()).await.ok().flatten()
     } else {
         stream.next().await
     }

@@ -1,14 +1,15 @@
-//! [`StatusWriter`]: brings the statuses in the cluster to what we want them to be, and then leaves them alone.
+//! [`StatusWriter`]: reconciles the statuses in the cluster with the desired ones.
 //!
-//! It knows of each object what the API server holds ([`Seen`]) and what we want, and writes where they differ: one
-//! write in flight an object, the newest wish wins, a bounded number at once, against the `resourceVersion` that
-//! was merged with. Only the leader writes; the others keep up, so that who takes over starts at once.
+//! It tracks each object's live state ([`Observation`]) and desired status, and writes when they differ. Each
+//! object has at most one write in flight, the newest desired status wins, concurrency is bounded, and each write
+//! is conditional on the `resourceVersion` it was merged with. Only the leader writes. Followers track the same
+//! state, so that a new leader can start immediately.
 
 mod counts;
-mod desk;
 mod entry;
-mod flight;
-pub(crate) mod pace;
+mod queue;
+pub(crate) mod retry;
+mod task;
 #[cfg(test)]
 mod tests;
 
@@ -18,25 +19,25 @@ use kube::Client;
 use portcullis_api::ObjectKey;
 use tokio::sync::{mpsc, watch};
 
-use crate::{Packed, Seen};
+use crate::{Observation, PackedJson};
 pub use counts::WriteCounts;
-use desk::Desk;
+use queue::WorkQueue;
 
-/// The name under which we write, for `metadata.managedFields`.
+/// Our field manager name in `metadata.managedFields`.
 pub const FIELD_MANAGER: &str = "portcullis";
 
-/// Hands over what is seen and wanted; the writing ends when this is dropped.
+/// A handle to the task that writes statuses. Dropping it stops the task.
 #[derive(Debug)]
 pub struct StatusWriter {
-    news: mpsc::UnboundedSender<News>,
+    messages: mpsc::UnboundedSender<Message>,
     counts: watch::Receiver<WriteCounts>,
 }
 
-/// What a writer is told.
+/// A message to the writer's task.
 #[derive(Debug)]
-enum News {
-    Seen(Vec<Seen>),
-    Wanted(Vec<(ObjectKey, Option<Packed>)>),
+enum Message {
+    Observed(Vec<Observation>),
+    Desired(Vec<(ObjectKey, Option<PackedJson>)>),
 }
 
 impl StatusWriter {
@@ -45,32 +46,32 @@ impl StatusWriter {
     /// `controllers` are the `controllerName`s whose entries in `parents` and `ancestors` are ours.
     #[must_use]
     pub fn start(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> StatusWriter {
-        let (news, inbox) = mpsc::unbounded_channel();
+        let (messages, inbox) = mpsc::unbounded_channel();
         let (count, counts) = watch::channel(WriteCounts::default());
-        tokio::spawn(Desk::new(client, controllers, leading, count).run(inbox));
-        StatusWriter { news, counts }
+        tokio::spawn(WorkQueue::new(client, controllers, leading, count).run(inbox));
+        StatusWriter { messages, counts }
     }
 
-    /// Takes what the API server holds now, in order.
-    pub fn seen(&self, seen: Vec<Seen>) {
-        self.tell(News::Seen(seen));
+    /// Records the live state of objects, in order.
+    pub fn observe(&self, seen: Vec<Observation>) {
+        self.send(Message::Observed(seen));
     }
 
-    /// Takes the statuses that we want, without `lastTransitionTime`s; none: nothing of ours shall stand there.
+    /// Sets the desired statuses, without `lastTransitionTime`s. `None` withdraws our part of a status.
     ///
-    /// Nothing is done about an object before this has named it once.
-    pub fn want(&self, statuses: Vec<(ObjectKey, Option<Packed>)>) {
-        self.tell(News::Wanted(statuses));
+    /// An object is not written until it has been passed here once.
+    pub fn set_desired(&self, statuses: Vec<(ObjectKey, Option<PackedJson>)>) {
+        self.send(Message::Desired(statuses));
     }
 
-    /// What was written so far, and how much is under way; changes with every write.
+    /// The write counters, updated on every write.
     #[must_use]
     pub fn counts(&self) -> watch::Receiver<WriteCounts> {
         self.counts.clone()
     }
 
-    fn tell(&self, news: News) {
-        // The other end lives as long as the runtime, and without that there is nobody to write for.
-        let _ = self.news.send(news);
+    fn send(&self, message: Message) {
+        // The receiver lives as long as the runtime, so a failed send means shutdown.
+        let _ = self.messages.send(message);
     }
 }

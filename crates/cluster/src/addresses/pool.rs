@@ -1,36 +1,35 @@
-//! [`Pool`]: the addresses that may be allotted.
+//! [`AddressPool`]: the addresses available for allocation.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-/// Addresses to allot from, in order of preference (`--address-pool`).
+/// The addresses to allocate from, in order of preference (`--address-pool`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pool {
+pub struct AddressPool {
     networks: Vec<IpNet>,
 }
 
-impl Pool {
-    /// A pool of these networks. A single address is a network of `/32` or `/128`.
+impl AddressPool {
+    /// Creates a pool of these networks. A single address is a `/32` or `/128` network.
     #[must_use]
-    pub fn new(networks: Vec<IpNet>) -> Pool {
-        Pool { networks }
+    pub fn new(networks: Vec<IpNet>) -> AddressPool {
+        AddressPool { networks }
     }
 
-    /// Whether an address may be allotted.
+    /// Whether the address can be allocated from this pool.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.networks.iter().any(|network| network.contains(&address) && is_host(network, address))
     }
 
-    /// Whether there are addresses of this family: a Gateway gets one of each family that there is.
+    /// Whether the pool has addresses of this family. A Gateway gets one address for each family in the pool.
     pub(super) fn has(&self, family: Family) -> bool {
         self.networks.iter().any(|network| Family::of(network.addr()) == family)
     }
 
-    /// Addresses of a family that are not in use, the lowest first. `used` is asked at each step, so that it may
-    /// grow in between.
+    /// The host addresses of a family, lowest first within each network.
     pub(super) fn hosts(&self, family: Family) -> impl Iterator<Item = IpAddr> + use<'_> {
         let networks = self.networks.iter().filter(move |network| Family::of(network.addr()) == family);
         networks.flat_map(|network| network.hosts().filter(move |address| is_host(network, *address)))
@@ -52,8 +51,8 @@ impl Family {
     }
 }
 
-/// A network's own address and IPv4's broadcast address are no host's, except where the network has no room for
-/// them (RFC 3021, RFC 6164).
+/// The network address and the IPv4 broadcast address are not host addresses, except in point-to-point and
+/// single-address networks (RFC 3021, RFC 6164).
 fn is_host(network: &IpNet, address: IpAddr) -> bool {
     match network {
         IpNet::V4(network) if network.prefix_len() < 31 => {
@@ -64,7 +63,10 @@ fn is_host(network: &IpNet, address: IpAddr) -> bool {
     }
 }
 
-/// Takes the lowest address that is not in use, and notes that it is.
-pub(super) fn take(hosts: &mut impl Iterator<Item = IpAddr>, used: &mut BTreeSet<IpAddr>) -> Option<IpAddr> {
+/// Returns the lowest unused address and marks it as used.
+pub(super) fn next_free(
+    hosts: &mut impl Iterator<Item = IpAddr>,
+    used: &mut BTreeSet<IpAddr>,
+) -> Option<IpAddr> {
     hosts.find(|address| used.insert(*address))
 }

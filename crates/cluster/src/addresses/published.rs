@@ -1,4 +1,4 @@
-//! What a Service in front of the node says about its addresses.
+//! The external addresses of a Service in front of the node.
 
 use std::net::IpAddr;
 
@@ -9,12 +9,12 @@ use tokio::sync::watch::Receiver;
 
 use crate::watch;
 
-/// Watches the Service that `--publish-service` names, on the current runtime, until nobody wants to know. `node` are the
-/// addresses of the node that we are on.
+/// Watches the Service named by `--publish-service` on the current runtime, until the receiver is dropped. `node`
+/// holds this node's addresses.
 ///
-/// What is received is none until the API server has answered. A Service that is gone publishes nothing.
+/// The value is `None` until the API server has responded. A deleted Service publishes no addresses.
 #[must_use]
-pub fn follow_published(
+pub fn watch_published(
     client: Client,
     (namespace, name): (&str, &str),
     node: Vec<IpAddr>,
@@ -25,14 +25,14 @@ pub fn follow_published(
 }
 
 fn published(service: Option<&Service>, node: &[IpAddr]) -> Report {
-    Report::Published(service.map_or_else(Vec::new, |service| reached(service, node)).into())
+    Report::Published(service.map_or_else(Vec::new, |service| external_addresses(service, node)).into())
 }
 
-/// Where a Service is reached from outside: at its load balancer, else at its external addresses, else at the node's, if
-/// it is reached by ports of the node.
+/// A Service's external addresses: those of its load balancer, else its external IPs, else the node's for a
+/// `NodePort` Service.
 ///
 /// Source: `Service.status.loadBalancer.ingress`, `Service.spec.externalIPs`, `Service.spec.type`.
-pub(crate) fn reached(service: &Service, node: &[IpAddr]) -> Vec<PublishedAddress> {
+pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<PublishedAddress> {
     let ingress = service
         .status
         .as_ref()
@@ -70,7 +70,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_load_balancer_goes_before_external_addresses() {
+    fn load_balancer_addresses_take_precedence_over_external_ips() {
         let service = json!({
             "spec": {"externalIPs": ["203.0.113.9"]},
             "status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}, {"hostname": "lb.example.com"}, {}]}},
@@ -88,9 +88,9 @@ mod tests {
         assert_eq!(published(None, &NODE), Report::Published([].into()));
     }
 
-    /// What is reached by ports of the node is reached at the node; one that waits for its load balancer is not.
+    /// A LoadBalancer Service that has no address yet does not fall back to the node's.
     #[test]
-    fn a_service_of_node_ports_is_reached_at_the_node() {
+    fn a_node_port_service_publishes_the_node_addresses() {
         let read = |kind: &str, external: &[&str]| {
             let service = json!({"spec": {"type": kind, "externalIPs": external}});
             published(Some(&serde_json::from_value(service).unwrap()), &NODE)

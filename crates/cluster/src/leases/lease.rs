@@ -1,4 +1,4 @@
-//! [`Holding`]: one try to get or renew a Lease.
+//! [`LeaseLock`]: single attempts to acquire, renew or release a Lease.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,69 +9,69 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Client;
 use tokio::time::Instant;
 
-use super::{Candidate, DURATION};
-use crate::requests::{self, Refusal};
+use super::{Candidate, LEASE_DURATION};
+use crate::requests::{self, ApiError};
 use crate::writer::FIELD_MANAGER;
 
-/// A Lease as one candidate sees it.
-pub(super) struct Holding {
+/// One candidate's view of a Lease.
+pub(super) struct LeaseLock {
     client: Client,
     candidate: Candidate,
-    /// The Lease as last seen, and when it was first seen so by our clock.
+    /// The Lease as last read, and the local time at which its spec last changed.
     observed: Option<(Lease, Instant)>,
 }
 
-impl fmt::Display for Holding {
+impl fmt::Display for LeaseLock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.candidate.namespace, self.candidate.name)
     }
 }
 
-impl Holding {
-    pub(super) fn new(client: Client, candidate: Candidate) -> Holding {
-        Holding { client, candidate, observed: None }
+impl LeaseLock {
+    pub(super) fn new(client: Client, candidate: Candidate) -> LeaseLock {
+        LeaseLock { client, candidate, observed: None }
     }
 
-    /// Tries once; says whether the Lease is ours now.
+    /// Makes one attempt. Returns whether we now hold the Lease.
     ///
-    /// What is ours is renewed without reading it first; only a conflict makes us look.
-    pub(super) async fn acquire_or_renew(&mut self) -> Result<bool, Refusal> {
+    /// A Lease that we hold is renewed without reading it first. It is read only after a conflict.
+    pub(super) async fn acquire_or_renew(&mut self) -> Result<bool, ApiError> {
         if let Some((lease, _)) = self.observed.clone().filter(|(lease, _)| self.is_ours(lease)) {
-            match self.replace(&lease, self.held(&lease)).await {
-                Err(Refusal::Conflict | Refusal::Gone) => {}
+            match self.replace(&lease, self.our_spec(&lease)).await {
+                Err(ApiError::Conflict | ApiError::NotFound) => {}
                 other => return other.map(|()| true),
             }
         }
         let lease = match requests::get::<Lease>(&self.client, &self.path()).await {
             Ok(lease) => lease,
-            Err(Refusal::Gone) => return self.create().await,
-            Err(refusal) => return Err(refusal),
+            Err(ApiError::NotFound) => return self.create().await,
+            Err(error) => return Err(error),
         };
         self.observe(lease.clone());
         if !self.is_ours(&lease) && self.is_valid() {
             return Ok(false);
         }
-        match self.replace(&lease, self.held(&lease)).await {
-            Err(Refusal::Conflict | Refusal::Gone) => Ok(false),
+        match self.replace(&lease, self.our_spec(&lease)).await {
+            Err(ApiError::Conflict | ApiError::NotFound) => Ok(false),
             other => other.map(|()| true),
         }
     }
 
-    /// Gives the Lease back if it is ours.
-    pub(super) async fn release(&mut self) -> Result<(), Refusal> {
+    /// Releases the Lease if we hold it.
+    pub(super) async fn release(&mut self) -> Result<(), ApiError> {
         let Some((lease, _)) = self.observed.clone().filter(|(lease, _)| self.is_ours(lease)) else {
             return Ok(());
         };
         let spec = LeaseSpec {
             holder_identity: Some(String::new()),
             lease_duration_seconds: Some(1),
-            ..self.held(&lease)
+            ..self.our_spec(&lease)
         };
         self.replace(&lease, spec).await
     }
 
-    /// Looks at the Lease anew, for when a renewal was dropped half way.
-    pub(super) async fn look(&mut self) -> Result<(), Refusal> {
+    /// Reads the Lease again, for when a renewal was cancelled midway.
+    pub(super) async fn refresh(&mut self) -> Result<(), ApiError> {
         let lease = requests::get(&self.client, &self.path()).await?;
         self.observe(lease);
         Ok(())
@@ -89,7 +89,7 @@ impl Holding {
         holder(lease) == Some(&self.candidate.identity)
     }
 
-    /// Whether whoever holds the Lease as observed may still lead.
+    /// Whether the observed Lease has a holder and has not expired.
     fn is_valid(&self) -> bool {
         let Some((lease, since)) = &self.observed else { return false };
         let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or_default();
@@ -97,7 +97,7 @@ impl Holding {
         holder(lease).is_some_and(|holder| !holder.is_empty()) && Instant::now() < *since + duration
     }
 
-    /// A Lease that has not changed is as old as when it was first seen.
+    /// Records the Lease. Its expiry timer restarts only if its spec changed.
     fn observe(&mut self, lease: Lease) {
         let known = self.observed.as_ref().is_some_and(|(known, _)| known.spec == lease.spec);
         match &mut self.observed {
@@ -106,14 +106,14 @@ impl Holding {
         }
     }
 
-    /// The Lease as ours, from now on or still.
-    fn held(&self, before: &Lease) -> LeaseSpec {
+    /// The spec that acquires or renews the Lease for us.
+    fn our_spec(&self, before: &Lease) -> LeaseSpec {
         let spec = before.spec.clone().unwrap_or_default();
         let now = MicroTime(Timestamp::now());
         let ours = self.is_ours(before);
         LeaseSpec {
             holder_identity: Some(self.candidate.identity.clone()),
-            lease_duration_seconds: i32::try_from(DURATION.as_secs()).ok(),
+            lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
             renew_time: Some(now.clone()),
             acquire_time: spec.acquire_time.clone().filter(|_| ours).or(Some(now)),
             lease_transitions: Some(
@@ -123,7 +123,7 @@ impl Holding {
         }
     }
 
-    async fn replace(&mut self, lease: &Lease, spec: LeaseSpec) -> Result<(), Refusal> {
+    async fn replace(&mut self, lease: &Lease, spec: LeaseSpec) -> Result<(), ApiError> {
         let lease = Lease { metadata: lease.metadata.clone(), spec: Some(spec) };
         let path = format!("{}?fieldManager={FIELD_MANAGER}", self.path());
         let lease = requests::put(&self.client, &path, &requests::to_json(&lease)?).await?;
@@ -131,13 +131,13 @@ impl Holding {
         Ok(())
     }
 
-    async fn create(&mut self) -> Result<bool, Refusal> {
+    async fn create(&mut self) -> Result<bool, ApiError> {
         let metadata = ObjectMeta {
             namespace: Some(self.candidate.namespace.clone()),
             name: Some(self.candidate.name.clone()),
             ..ObjectMeta::default()
         };
-        let spec = LeaseSpec { lease_transitions: Some(0), ..self.held(&Lease::default()) };
+        let spec = LeaseSpec { lease_transitions: Some(0), ..self.our_spec(&Lease::default()) };
         let lease = requests::to_json(&Lease { metadata, spec: Some(spec) })?;
         let path = format!("{}?fieldManager={FIELD_MANAGER}", self.collection());
         match requests::post(&self.client, &path, &lease).await {
@@ -145,8 +145,8 @@ impl Holding {
                 self.observe(lease);
                 Ok(true)
             }
-            Err(Refusal::Conflict) => Ok(false),
-            Err(refusal) => Err(refusal),
+            Err(ApiError::Conflict) => Ok(false),
+            Err(error) => Err(error),
         }
     }
 }

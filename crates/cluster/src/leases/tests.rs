@@ -1,4 +1,4 @@
-//! Candidates against an API server, in virtual time.
+//! Leader election against a mock API server, in virtual time.
 
 use serde_json::json;
 
@@ -11,15 +11,15 @@ fn candidate(identity: &str) -> Candidate {
     Candidate { namespace: "portcullis".into(), name: "controller".into(), identity: identity.into() }
 }
 
-fn stand(cluster: &Cluster, identity: &str) -> Election {
-    Election::start(cluster.client(), candidate(identity))
+fn campaign(cluster: &Cluster, identity: &str) -> LeaderElection {
+    LeaderElection::start(cluster.client(), candidate(identity))
 }
 
 fn spec(cluster: &Cluster, field: &str) -> serde_json::Value {
     cluster.object(PATH).unwrap()["spec"][field].clone()
 }
 
-async fn leads(election: &Election) -> Duration {
+async fn leads(election: &LeaderElection) -> Duration {
     let start = Instant::now();
     election.leading().wait_for(|leading| *leading).await.unwrap();
     start.elapsed()
@@ -28,9 +28,9 @@ async fn leads(election: &Election) -> Duration {
 #[tokio::test(start_paused = true)]
 async fn the_first_leads_and_renews_and_the_second_waits() {
     let cluster = Cluster::default();
-    let first = stand(&cluster, "a");
+    let first = campaign(&cluster, "a");
     leads(&first).await;
-    let second = stand(&cluster, "b");
+    let second = campaign(&cluster, "b");
     sleep(Duration::from_secs(60)).await;
     assert!(*first.leading().borrow() && !*second.leading().borrow());
     assert_eq!(
@@ -42,44 +42,44 @@ async fn the_first_leads_and_renews_and_the_second_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_is_given_back_is_taken_at_once() {
+async fn a_released_lease_is_acquired_immediately() {
     let cluster = Cluster::default();
-    let first = stand(&cluster, "a");
+    let first = campaign(&cluster, "a");
     leads(&first).await;
-    let second = stand(&cluster, "b");
+    let second = campaign(&cluster, "b");
     sleep(Duration::from_secs(10)).await;
     let leading = first.leading();
     first.end().await;
     assert!(!*leading.borrow());
-    assert!(leads(&second).await <= 2 * RETRY);
+    assert!(leads(&second).await <= 2 * RETRY_PERIOD);
     assert_eq!(
         (spec(&cluster, "holderIdentity"), spec(&cluster, "leaseTransitions")),
         (json!("b"), json!(1))
     );
 }
 
-/// The leader cannot reach the API server and others can: it ceases to lead before another one begins.
+/// Only the leader is cut off from the API server.
 #[tokio::test(start_paused = true)]
-async fn who_cannot_renew_ceases_before_another_takes_over() {
+async fn a_leader_that_cannot_renew_steps_down_before_another_takes_over() {
     let (cluster, cut_off) = (Cluster::default(), Cluster::default());
-    let first = stand(&cut_off, "a");
+    let first = campaign(&cut_off, "a");
     leads(&first).await;
     sleep(Duration::from_secs(5)).await;
     // The Lease as both saw it last; from here on the first one is cut off.
     let lease = cut_off.object(PATH).unwrap();
     cluster.put(PATH, lease);
-    cut_off.silent(true);
-    let second = stand(&cluster, "b");
+    cut_off.hang(true);
+    let second = campaign(&cluster, "b");
     let start = Instant::now();
     first.leading().wait_for(|leading| !*leading).await.unwrap();
-    assert!(start.elapsed() <= DEADLINE, "{:?}", start.elapsed());
+    assert!(start.elapsed() <= RENEW_DEADLINE, "{:?}", start.elapsed());
     assert!(!*second.leading().borrow());
     leads(&second).await;
     let waited = start.elapsed();
-    assert!(waited >= DURATION && waited <= DURATION + 2 * RETRY, "{waited:?}");
+    assert!(waited >= LEASE_DURATION && waited <= LEASE_DURATION + 2 * RETRY_PERIOD, "{waited:?}");
 }
 
-/// Whatever the wall clock of the holder says: only that the Lease changes counts.
+/// Only changes to the Lease count, not the holder's timestamps.
 #[tokio::test(start_paused = true)]
 async fn a_dead_holder_is_replaced_and_a_living_one_with_a_wrong_clock_is_not() {
     let cluster = Cluster::default();
@@ -89,43 +89,46 @@ async fn a_dead_holder_is_replaced_and_a_living_one_with_a_wrong_clock_is_not() 
         }})
     };
     cluster.put(PATH, renewed("2001-01-01T00:00:00.000000Z"));
-    let election = stand(&cluster, "a");
+    let election = campaign(&cluster, "a");
     for second in 0..20 {
         sleep(Duration::from_secs(5)).await;
         cluster.put(PATH, renewed(&format!("2001-01-01T00:00:{second:02}.000000Z")));
     }
     assert!(!*election.leading().borrow());
     let waited = leads(&election).await;
-    assert!(waited >= DURATION - 2 * RETRY && waited <= DURATION + 4 * RETRY, "{waited:?}");
+    assert!(
+        waited >= LEASE_DURATION - 2 * RETRY_PERIOD && waited <= LEASE_DURATION + 4 * RETRY_PERIOD,
+        "{waited:?}"
+    );
     assert_eq!(spec(&cluster, "leaseTransitions"), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_finds_another_holder_ceases_at_once() {
+async fn a_leader_that_finds_another_holder_steps_down_immediately() {
     let cluster = Cluster::default();
-    let election = stand(&cluster, "a");
+    let election = campaign(&cluster, "a");
     leads(&election).await;
     cluster.interfere(PATH, |lease| lease["spec"]["holderIdentity"] = "b".into());
     let start = Instant::now();
     election.leading().wait_for(|leading| !*leading).await.unwrap();
-    assert!(start.elapsed() <= RETRY, "{:?}", start.elapsed());
+    assert!(start.elapsed() <= RETRY_PERIOD, "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_short_failure_costs_nothing_and_a_missing_permission_no_more_than_waiting() {
+async fn transient_errors_keep_the_leader_and_denials_only_delay_it() {
     let cluster = Cluster::default();
-    cluster.refuse(&[403, 403, 403]);
-    let election = stand(&cluster, "a");
+    cluster.fail_with(&[403, 403, 403]);
+    let election = campaign(&cluster, "a");
     leads(&election).await;
-    cluster.refuse(&[500, 500, 500]);
+    cluster.fail_with(&[500, 500, 500]);
     sleep(Duration::from_secs(30)).await;
     assert!(*election.leading().borrow());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_that_somebody_deletes_is_made_anew() {
+async fn a_deleted_lease_is_recreated() {
     let cluster = Cluster::default();
-    let election = stand(&cluster, "a");
+    let election = campaign(&cluster, "a");
     leads(&election).await;
     cluster.remove(PATH);
     sleep(Duration::from_secs(30)).await;

@@ -1,11 +1,11 @@
-//! Names of Services that are derived from longer names.
+//! Service names derived from longer names.
 
 use std::net::IpAddr;
 
 use portcullis_fleet::cluster::hashed;
 pub(super) use portcullis_fleet::cluster::{label_value as label, service_names as service};
 
-/// The name of a Service beside another one, for an address of its own.
+/// The name of the additional Service for one explicitly requested cluster IP.
 pub(super) fn with_address(service: &str, ip: IpAddr) -> String {
     hashed(service, &format!("{service}/{ip}"))
 }

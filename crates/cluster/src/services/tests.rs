@@ -1,4 +1,4 @@
-//! Services of Gateways against an API server.
+//! The Services of Gateways, against a mock API server.
 
 use portcullis_api::{Object, admit};
 use portcullis_store::{Change, Report};
@@ -10,27 +10,27 @@ use crate::mock::Cluster;
 
 const US: &str = "portcullis.dev/gateway-controller";
 
-struct Bench {
+struct Fixture {
     cluster: Cluster,
     store: Store,
     leading: watch::Sender<bool>,
     writer: ServiceWriter,
 }
 
-impl Bench {
-    fn new() -> Bench {
+impl Fixture {
+    fn new() -> Fixture {
         let cluster = Cluster::default();
         let (leading, led) = watch::channel(true);
         let writer = ServiceWriter::new(cluster.client(), vec![US.into()], led);
-        let mut bench = Bench { cluster, store: Store::new(), leading, writer };
-        bench.put(&json!({
+        let mut fixture = Fixture { cluster, store: Store::new(), leading, writer };
+        fixture.put(&json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
             "metadata": {"name": "portcullis"}, "spec": {"controllerName": US},
         }));
-        bench.store.apply([Change::Report(Report::DefaultAddresses(
+        fixture.store.apply([Change::Report(Report::DefaultAddresses(
             ["10.0.0.9".parse().unwrap(), "fd00::9".parse().unwrap(), "127.0.0.1".parse().unwrap()].into(),
         ))]);
-        bench
+        fixture
     }
 
     fn put(&mut self, object: &Value) -> ChangeSet {
@@ -53,7 +53,7 @@ impl Bench {
         }));
     }
 
-    /// Does what is due, lets the watch see it, and tells the writes since the last time.
+    /// Reconciles, feeds the results back as a watch would, and returns the new writes.
     async fn settle(&mut self) -> Vec<String> {
         let before = self.cluster.writes().len();
         for _ in 0..3 {
@@ -69,10 +69,10 @@ impl Bench {
         for kind in [Kind::Service, Kind::EndpointSlice] {
             let known = self.store.list(kind).map(Object::key);
             let gone: Vec<Change> =
-                known.filter(|key| self.held(key).is_none()).map(Change::Remove).collect();
+                known.filter(|key| self.observed(key).is_none()).map(Change::Remove).collect();
             changes.merge(self.store.apply(gone));
             let prefix = requests::path(&ObjectKey::new(kind, "n", ""), "v1");
-            for mut object in self.cluster.below(&prefix) {
+            for mut object in self.cluster.with_prefix(&prefix) {
                 object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
                 changes.merge(self.put(&object));
             }
@@ -80,12 +80,12 @@ impl Bench {
         changes
     }
 
-    fn held(&self, key: &ObjectKey) -> Option<Value> {
+    fn observed(&self, key: &ObjectKey) -> Option<Value> {
         self.cluster.object(&requests::path(key, "v1"))
     }
 
     fn service(&self, name: &str) -> Option<Value> {
-        self.held(&ObjectKey::new(Kind::Service, "n", name))
+        self.observed(&ObjectKey::new(Kind::Service, "n", name))
     }
 }
 
@@ -94,13 +94,13 @@ const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/n/endpointslices/web-
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_has_a_service_and_slices_and_they_are_written_once() {
-    let mut bench = Bench::new();
-    bench.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}, "annotations": {"a/b": "c"}}));
-    let writes = bench.settle().await;
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}, "annotations": {"a/b": "c"}}));
+    let writes = fixture.settle().await;
     let apply = |path: &str| format!("PATCH {path}?fieldManager=portcullis");
     assert_eq!(writes, [apply(SERVICE), apply(&format!("{SLICES}-ipv4")), apply(&format!("{SLICES}-ipv6"))]);
-    assert_eq!(bench.settle().await, [""; 0]);
-    let service = bench.service("web-portcullis").unwrap();
+    assert_eq!(fixture.settle().await, [""; 0]);
+    let service = fixture.service("web-portcullis").unwrap();
     let labels = json!({
         "team": "edge", "app.kubernetes.io/managed-by": "portcullis",
         "gateway.networking.k8s.io/gateway-name": "web", "gateway.networking.k8s.io/gateway-class-name": "portcullis",
@@ -112,116 +112,119 @@ async fn a_gateway_has_a_service_and_slices_and_they_are_written_once() {
     let ports =
         service["spec"]["ports"].as_array().unwrap().iter().map(|port| port["name"].as_str().unwrap());
     assert_eq!(ports.collect::<Vec<_>>(), ["tcp-80", "tcp-443", "udp-443"]);
-    let slice = bench.cluster.object(&format!("{SLICES}-ipv4")).unwrap();
+    let slice = fixture.cluster.object(&format!("{SLICES}-ipv4")).unwrap();
     assert_eq!(slice["endpoints"], json!([{"addresses": ["10.0.0.9"], "conditions": {"ready": true}}]));
     assert_eq!(slice["metadata"]["labels"]["kubernetes.io/service-name"], "web-portcullis");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_writes_nothing_and_what_others_change_is_put_right() {
-    let mut bench = Bench::new();
-    bench.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));
-    bench.settle().await;
-    bench.writer = ServiceWriter::new(bench.cluster.client(), vec![US.into()], bench.leading.subscribe());
-    assert_eq!(bench.settle().await, [""; 0]);
-    let mut changed = bench.service("web-portcullis").unwrap();
+async fn a_restart_writes_nothing_and_drift_is_corrected() {
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));
+    fixture.settle().await;
+    fixture.writer =
+        ServiceWriter::new(fixture.cluster.client(), vec![US.into()], fixture.leading.subscribe());
+    assert_eq!(fixture.settle().await, [""; 0]);
+    let mut changed = fixture.service("web-portcullis").unwrap();
     changed["metadata"]["labels"]["theirs"] = "stays".into();
-    bench.cluster.change(SERVICE, |object| *object = changed);
-    let changes = bench.watch();
-    assert!(bench.writer.is_touched_by(&changes), "though this one has never written it");
-    assert_eq!(bench.settle().await, [""; 0], "what others add is theirs");
-    bench.cluster.change(SERVICE, |object| object["spec"]["ports"][0]["port"] = 81.into());
-    bench.watch();
-    assert_eq!(bench.settle().await, [format!("PATCH {SERVICE}?fieldManager=portcullis&force=true")]);
-    bench.gateway("web", "portcullis", &json!({}));
-    assert_eq!(bench.settle().await.len(), 3, "a label that is no longer wanted");
+    fixture.cluster.change(SERVICE, |object| *object = changed);
+    let changes = fixture.watch();
+    assert!(fixture.writer.is_affected_by(&changes), "though this one has never written it");
+    assert_eq!(fixture.settle().await, [""; 0], "what others add is theirs");
+    fixture.cluster.change(SERVICE, |object| object["spec"]["ports"][0]["port"] = 81.into());
+    fixture.watch();
+    assert_eq!(fixture.settle().await, [format!("PATCH {SERVICE}?fieldManager=portcullis&force=true")]);
+    fixture.gateway("web", "portcullis", &json!({}));
+    assert_eq!(fixture.settle().await.len(), 3, "a label that is no longer wanted");
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_fails_is_given_up_with_its_gateway() {
-    let mut bench = Bench::new();
-    bench.cluster.refuse(&[403; 50]);
-    bench.gateway("web", "portcullis", &json!({}));
-    bench.settle().await;
+async fn retries_stop_when_the_gateway_is_deleted() {
+    let mut fixture = Fixture::new();
+    fixture.cluster.fail_with(&[403; 50]);
+    fixture.gateway("web", "portcullis", &json!({}));
+    fixture.settle().await;
     let gone = Change::Remove(ObjectKey::new(Kind::Gateway, "n", "web"));
-    let changes = bench.store.apply([gone]);
-    assert!(bench.writer.is_touched_by(&changes));
-    bench.settle().await;
-    let asked = bench.cluster.requests().len();
+    let changes = fixture.store.apply([gone]);
+    assert!(fixture.writer.is_affected_by(&changes));
+    fixture.settle().await;
+    let asked = fixture.cluster.requests().len();
     sleep(Duration::from_secs(600)).await;
-    assert_eq!(bench.cluster.requests().len(), asked);
+    assert_eq!(fixture.cluster.requests().len(), asked);
 }
 
-/// Whatever its labels say: only an owner reference to the Gateway makes it ours.
+/// Labels are not enough: only an owner reference to the Gateway makes it ours.
 #[tokio::test(start_paused = true)]
-async fn a_service_of_somebody_else_is_never_touched() {
-    let mut bench = Bench::new();
+async fn a_service_of_another_owner_is_never_modified() {
+    let mut fixture = Fixture::new();
     let theirs = json!({
         "apiVersion": "v1", "kind": "Service", "spec": {"ports": [{"port": 1}]},
         "metadata": {"name": "web-portcullis", "namespace": "n", "labels": {"app.kubernetes.io/managed-by": "portcullis"}},
     });
-    bench.cluster.put(SERVICE, theirs);
-    bench.watch();
-    bench.gateway("web", "portcullis", &json!({}));
+    fixture.cluster.put(SERVICE, theirs);
+    fixture.watch();
+    fixture.gateway("web", "portcullis", &json!({}));
     let hashed = names::service("web", "portcullis").pop().unwrap();
-    let writes = bench.settle().await;
+    let writes = fixture.settle().await;
     assert_eq!(writes.iter().filter(|line| line.contains("/services/")).count(), 1);
-    assert!(bench.service(&hashed).is_some());
-    assert_eq!(bench.service("web-portcullis").unwrap()["spec"], json!({"ports": [{"port": 1}]}));
-    assert_eq!(bench.settle().await, [""; 0]);
+    assert!(fixture.service(&hashed).is_some());
+    assert_eq!(fixture.service("web-portcullis").unwrap()["spec"], json!({"ports": [{"port": 1}]}));
+    assert_eq!(fixture.settle().await, [""; 0]);
 }
 
-/// The watch has not told yet that somebody was faster.
+/// The watch has not yet reported the other client's Service.
 #[tokio::test(start_paused = true)]
-async fn a_service_that_appeared_meanwhile_is_not_taken_over() {
-    let mut bench = Bench::new();
-    bench.gateway("web", "portcullis", &json!({}));
-    bench.cluster.put(SERVICE, json!({"metadata": {"name": "web-portcullis", "namespace": "n"}, "spec": {}}));
-    bench.writer.update(&bench.store, &|_| true);
+async fn a_concurrently_created_service_is_not_taken_over() {
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({}));
+    fixture
+        .cluster
+        .put(SERVICE, json!({"metadata": {"name": "web-portcullis", "namespace": "n"}, "spec": {}}));
+    fixture.writer.update(&fixture.store, &|_| true);
     sleep(Duration::from_secs(1)).await;
-    assert!(!bench.cluster.writes().iter().any(|line| line.contains("/services/")));
+    assert!(!fixture.cluster.writes().iter().any(|line| line.contains("/services/")));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_gateway_of_ours_had_goes_when_it_is_ours_no_more() {
-    let mut bench = Bench::new();
-    bench.gateway("web", "portcullis", &json!({}));
-    bench.settle().await;
-    bench.gateway("web", "theirs", &json!({}));
-    let writes = bench.settle().await;
+async fn objects_are_deleted_when_the_gateway_leaves_our_class() {
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({}));
+    fixture.settle().await;
+    fixture.gateway("web", "theirs", &json!({}));
+    let writes = fixture.settle().await;
     assert_eq!(
         writes,
         [format!("DELETE {SERVICE}"), format!("DELETE {SLICES}-ipv4"), format!("DELETE {SLICES}-ipv6")]
     );
-    assert_eq!(bench.service("web-portcullis"), None);
+    assert_eq!(fixture.service("web-portcullis"), None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn ports_of_accepted_listener_sets_are_exposed() {
-    let mut bench = Bench::new();
-    bench.gateway("web", "portcullis", &json!({}));
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({}));
     for (name, port) in [("set", 81), ("refused", 82)] {
-        bench.put(&json!({
+        fixture.put(&json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "ListenerSet",
             "metadata": {"name": name, "namespace": "n"},
             "spec": {"parentRef": {"name": "web"}, "listeners": [{"name": "x", "port": port, "protocol": "HTTP"}]},
         }));
     }
-    bench.settle().await;
-    let service = bench.service("web-portcullis").unwrap();
+    fixture.settle().await;
+    let service = fixture.service("web-portcullis").unwrap();
     let ports =
         service["spec"]["ports"].as_array().unwrap().iter().map(|port| port["port"].as_u64().unwrap());
     assert_eq!(ports.collect::<Vec<_>>(), [80, 81, 443, 443]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_writes_and_failures_are_tried_again() {
-    let mut bench = Bench::new();
-    bench.leading.send_replace(false);
-    bench.gateway("web", "portcullis", &json!({}));
-    assert_eq!(bench.settle().await, [""; 0]);
-    bench.leading.send_replace(true);
-    bench.cluster.refuse(&[500, 500, 503, 500]);
-    bench.settle().await;
-    assert!(bench.service("web-portcullis").is_some());
+async fn only_the_leader_writes_and_failures_are_retried() {
+    let mut fixture = Fixture::new();
+    fixture.leading.send_replace(false);
+    fixture.gateway("web", "portcullis", &json!({}));
+    assert_eq!(fixture.settle().await, [""; 0]);
+    fixture.leading.send_replace(true);
+    fixture.cluster.fail_with(&[500, 500, 503, 500]);
+    fixture.settle().await;
+    assert!(fixture.service("web-portcullis").is_some());
 }

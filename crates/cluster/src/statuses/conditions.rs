@@ -1,25 +1,25 @@
-//! Lists of conditions: ours replaced by type, others kept.
+//! Merges lists of conditions: ours are replaced by type, others are kept.
 
 use portcullis_api::status::MAX_CONDITIONS;
 use serde_json::Value;
 
 use super::level::Level;
-use super::{Newer, Ours, text};
+use super::{Merger, NewerGeneration, text};
 
 pub(super) fn observed_generation(condition: &Value) -> Option<i64> {
     condition.get("observedGeneration")?.as_i64()
 }
 
-impl Ours<'_> {
-    /// The conditions to write: each in its place if it was there, new ones at the end.
+impl Merger<'_> {
+    /// The conditions to write. Existing ones keep their position and new ones are appended.
     ///
-    /// Where the list is full, others' conditions stay and the last of ours find no room.
+    /// If the list is full, other controllers' conditions are kept and the last of ours are dropped.
     pub(super) fn conditions(
         &self,
         level: Level,
         before: &[Value],
         desired: &[Value],
-    ) -> Result<Vec<Value>, Newer> {
+    ) -> Result<Vec<Value>, NewerGeneration> {
         let is_ours = |condition: &Value| {
             let named = text(condition, "type").unwrap_or_default();
             level.types().contains(&named) || desired.iter().any(|ours| text(ours, "type") == Some(named))
@@ -33,27 +33,27 @@ impl Ours<'_> {
                 after.push(condition.clone());
                 continue;
             }
-            if observed_generation(condition) > Some(self.judged) {
-                return Err(Newer);
+            if observed_generation(condition) > Some(self.observed_generation) {
+                return Err(NewerGeneration);
             }
             let slot = wanted.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
             if let Some(ours) = slot.and_then(Option::take) {
-                after.push(self.dated(ours, Some(condition)));
+                after.push(self.with_transition_time(ours, Some(condition)));
             }
         }
-        after.extend(wanted.into_iter().flatten().map(|ours| self.dated(ours, None)));
+        after.extend(wanted.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
         Ok(after)
     }
 
-    /// A condition with the time of its last transition: that of the condition before it, unless the status flips.
-    fn dated(&self, ours: &Value, before: Option<&Value>) -> Value {
+    /// Sets `lastTransitionTime`: that of the previous condition, unless the status changed.
+    fn with_transition_time(&self, ours: &Value, before: Option<&Value>) -> Value {
         let same_status = before.filter(|before| before.get("status") == ours.get("status"));
         let since = same_status.and_then(|before| text(before, "lastTransitionTime"));
-        let mut dated = ours.clone();
-        if let Some(fields) = dated.as_object_mut() {
-            fields.insert("lastTransitionTime".to_owned(), since.unwrap_or(self.author.now).into());
+        let mut with_transition_time = ours.clone();
+        if let Some(fields) = with_transition_time.as_object_mut() {
+            fields.insert("lastTransitionTime".to_owned(), since.unwrap_or(self.context.now).into());
         }
-        dated
+        with_transition_time
     }
 }
 

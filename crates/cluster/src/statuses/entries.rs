@@ -1,35 +1,34 @@
-//! `status.parents` and `status.ancestors`: lists in which every controller has entries of its own.
+//! `status.parents` and `status.ancestors`: lists in which each controller has its own entries.
 
 use serde_json::{Map, Value};
 
 use super::level::Level;
-use super::{Newer, Ours, list, text};
+use super::{Merger, NewerGeneration, list, text};
 
-/// One of the two lists. Both are atomic to the API server, so they are read, merged and written whole.
+/// Describes one such list. The API server treats them as atomic, so they are read, merged and written whole.
 #[derive(Debug)]
-pub(super) struct Entries {
-    /// The list's field.
+pub(super) struct EntryList {
+    /// The name of the list field.
     pub(super) field: &'static str,
-    /// What an entry is about.
+    /// The name of the entry's reference field.
     reference: &'static str,
     level: Level,
-    /// How many entries the CRDs admit.
+    /// The maximum number of entries that the CRDs allow.
     max: usize,
     owner: Owner,
 }
 
-/// What tells whose an entry is.
+/// How the owner of an entry is determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
-    /// Its `controllerName`.
+    /// By its `controllerName`.
     Controller,
-    /// What it is about: ours are those that we have something to say of. Where we list one without conditions, it
-    /// is to go.
+    /// By its reference: an entry is ours if the desired status lists it. One listed without conditions is removed.
     Reference,
 }
 
-/// Of routes.
-pub(super) const PARENTS: Entries = Entries {
+/// The list in routes.
+pub(super) const PARENTS: EntryList = EntryList {
     field: "parents",
     reference: "parentRef",
     level: Level::Parent,
@@ -37,8 +36,8 @@ pub(super) const PARENTS: Entries = Entries {
     owner: Owner::Controller,
 };
 
-/// Of policies.
-pub(super) const ANCESTORS: Entries = Entries {
+/// The list in policies.
+pub(super) const ANCESTORS: EntryList = EntryList {
     field: "ancestors",
     reference: "ancestorRef",
     level: Level::Ancestor,
@@ -46,27 +45,27 @@ pub(super) const ANCESTORS: Entries = Entries {
     owner: Owner::Controller,
 };
 
-/// Of EnvoyProxies, whose CRD has no `controllerName` and no limit.
-pub(super) const USERS: Entries = Entries {
+/// The list in EnvoyProxies, whose CRD has no `controllerName` and no limit.
+pub(super) const ENVOY_PROXY_ANCESTORS: EntryList = EntryList {
     field: "ancestors",
     reference: "ancestorRef",
-    level: Level::User,
+    level: Level::EnvoyProxyAncestor,
     max: usize::MAX,
     owner: Owner::Reference,
 };
 
-impl Ours<'_> {
-    /// Replaces our entries and keeps the others, in the order in which they stand.
+impl Merger<'_> {
+    /// Replaces our entries and keeps the others, preserving their order.
     ///
-    /// An entry is told by its whole reference, sectionName and port included, and its controllerName. Where the
-    /// list is full, others' entries stay and the last of ours find no room.
+    /// An entry is identified by its controllerName and its full reference, including sectionName and port. If the
+    /// list is full, other controllers' entries are kept and the last of ours are dropped.
     pub(super) fn entries(
         &self,
-        entries: &Entries,
+        entries: &EntryList,
         before: &Value,
         desired: &Value,
         after: &mut Map<String, Value>,
-    ) -> Result<(), Newer> {
+    ) -> Result<(), NewerGeneration> {
         let (before, desired) = (list(before, entries.field), list(desired, entries.field));
         let is_ours = |entry: &Value| match entries.owner {
             Owner::Controller => self.is_ours(entry),
@@ -82,7 +81,7 @@ impl Ours<'_> {
                 continue;
             }
             let slot = wanted.iter_mut().find(|slot| slot.is_some_and(|ours| entries.same(ours, entry)));
-            let ours = slot.and_then(Option::take).filter(|ours| entries.says_something(ours));
+            let ours = slot.and_then(Option::take).filter(|ours| entries.should_keep(ours));
             let conditions = self.conditions(
                 entries.level,
                 list(entry, "conditions"),
@@ -90,7 +89,7 @@ impl Ours<'_> {
             )?;
             merged.extend(ours.map(|ours| with_conditions(ours, conditions)));
         }
-        for ours in wanted.into_iter().flatten().filter(|ours| entries.says_something(ours)) {
+        for ours in wanted.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
             let conditions = self.conditions(entries.level, &[], list(ours, "conditions"))?;
             merged.push(with_conditions(ours, conditions));
         }
@@ -100,12 +99,12 @@ impl Ours<'_> {
 
     fn is_ours(&self, entry: &Value) -> bool {
         let controller = text(entry, "controllerName");
-        self.author.controllers.iter().any(|ours| Some(&**ours) == controller)
+        self.context.controllers.iter().any(|ours| Some(&**ours) == controller)
     }
 }
 
-impl Entries {
-    fn says_something(&self, entry: &Value) -> bool {
+impl EntryList {
+    fn should_keep(&self, entry: &Value) -> bool {
         self.owner == Owner::Controller || !list(entry, "conditions").is_empty()
     }
 
@@ -115,7 +114,7 @@ impl Entries {
     }
 }
 
-/// A reference to a parent, with the defaults that its fields have in the CRDs.
+/// A parent reference with the CRDs' defaults applied.
 #[derive(PartialEq, Eq)]
 struct Reference {
     texts: [Option<String>; 5],

@@ -1,8 +1,8 @@
-//! [`Level`]: where conditions stand, and which types of them are ours there.
+//! [`Level`]: where a list of conditions is, and which condition types we own there.
 
 use portcullis_api::Kind;
 
-/// Where a list of conditions stands.
+/// The location of a list of conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
     /// In the status of an object of this kind.
@@ -14,7 +14,7 @@ pub(super) enum Level {
     /// In our entry of a policy's `ancestors`.
     Ancestor,
     /// In an entry of an EnvoyProxy's `ancestors`.
-    User,
+    EnvoyProxyAncestor,
 }
 
 impl Level {
@@ -51,17 +51,17 @@ impl Level {
                 "portcullis.dev/Refused",
             ],
             Self::Ancestor => &["Accepted", "ResolvedRefs"],
-            Self::User => &["Accepted", "Warning"],
+            Self::EnvoyProxyAncestor => &["Accepted", "Warning"],
         }
     }
 
-    /// The types that the CRD fills in where nobody has judged yet: `Unknown/Pending` since 1970.
+    /// The types that the CRD defaults to `Unknown/Pending`, dated 1970, until a controller sets them.
     pub(super) fn defaults(self) -> &'static [&'static str] {
         match self {
             Self::Object(Kind::GatewayClass) => &["Accepted"],
             Self::Object(Kind::Backend) => &[],
             Self::Object(_) => &["Accepted", "Programmed"],
-            Self::Listener | Self::Parent | Self::Ancestor | Self::User => &[],
+            Self::Listener | Self::Parent | Self::Ancestor | Self::EnvoyProxyAncestor => &[],
         }
     }
 }

@@ -3,11 +3,15 @@
 use serde_json::{Value, json};
 
 use super::level::Level;
-use super::{Newer, Ours, list, text};
+use super::{Merger, NewerGeneration, list, text};
 
-impl Ours<'_> {
-    /// One entry a listener of the spec, in its order, with the conditions and fields that others put into it.
-    pub(super) fn listeners(&self, before: &[Value], desired: &[Value]) -> Result<Vec<Value>, Newer> {
+impl Merger<'_> {
+    /// One entry per listener, in spec order, keeping the conditions and fields that others added.
+    pub(super) fn listeners(
+        &self,
+        before: &[Value],
+        desired: &[Value],
+    ) -> Result<Vec<Value>, NewerGeneration> {
         let merged = desired.iter().map(|ours| {
             let name = text(ours, "name");
             let known = before.iter().find(|entry| text(entry, "name") == name);

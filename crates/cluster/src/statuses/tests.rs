@@ -1,4 +1,4 @@
-//! Rules of status writing (`docs/reference/semantics.md` §4), case by case.
+//! The rules for writing statuses (`docs/reference/semantics.md` §4), case by case.
 
 use portcullis_api::Kind;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ const OLD: &str = "2025-01-01T00:00:00Z";
 const US: &str = "portcullis.dev/gateway-controller";
 const THEM: &str = "other.example/controller";
 
-/// `Accepted=True@3`: a condition of ours as resolution gives it.
+/// Parses `Accepted=True@3` into a condition as resolution produces it.
 fn desired(short: &str) -> Value {
     let (named, rest) = short.split_once('=').unwrap();
     let (status, generation) = rest.split_once('@').unwrap();
@@ -20,24 +20,24 @@ fn desired(short: &str) -> Value {
     })
 }
 
-/// The same as the API server holds it.
-fn held(short: &str, since: &str) -> Value {
+/// The same condition as the API server stores it.
+fn stored(short: &str, since: &str) -> Value {
     let mut condition = desired(short);
     condition["lastTransitionTime"] = since.into();
     condition
 }
 
 fn foreign() -> Value {
-    held("conformance.gateway.networking.k8s.io/StaleCondition=True@1", "2020-02-02T02:02:02Z")
+    stored("conformance.gateway.networking.k8s.io/StaleCondition=True@1", "2020-02-02T02:02:02Z")
 }
 
-fn merged_at(kind: Kind, generation: i64, before: &Value, desired: &Value) -> Merge {
+fn merged_at(kind: Kind, generation: i64, before: &Value, desired: &Value) -> MergeResult {
     let controllers = [Arc::from(US)];
-    let author = Author { controllers: &controllers, now: NOW, lacks: &Lacks::default() };
-    merge(kind, generation, before, desired, &author)
+    let context = MergeContext { controllers: &controllers, now: NOW, pruned: &PrunedFields::default() };
+    merge(kind, generation, before, desired, &context)
 }
 
-fn merged(kind: Kind, before: &Value, desired: &Value) -> Merge {
+fn merged(kind: Kind, before: &Value, desired: &Value) -> MergeResult {
     merged_at(kind, 1, before, desired)
 }
 
@@ -45,9 +45,9 @@ fn gateway(conditions: &Value) -> Value {
     json!({"conditions": conditions, "listeners": []})
 }
 
-fn gateway_conditions(before: &Value, desired: &Value) -> Merge {
+fn gateway_conditions(before: &Value, desired: &Value) -> MergeResult {
     match merged(Kind::Gateway, &gateway(before), &json!({ "conditions": desired })) {
-        Merge::Write(after) => Merge::Write(after["conditions"].clone()),
+        MergeResult::Write(after) => MergeResult::Write(after["conditions"].clone()),
         other => other,
     }
 }
@@ -56,102 +56,112 @@ fn gateway_conditions(before: &Value, desired: &Value) -> Merge {
 fn the_transition_time_moves_only_when_the_status_flips() {
     assert_eq!(
         gateway_conditions(
-            &json!([held("Accepted=True@1", OLD), held("Programmed=False@1", OLD)]),
+            &json!([stored("Accepted=True@1", OLD), stored("Programmed=False@1", OLD)]),
             &json!([desired("Accepted=True@2"), desired("Programmed=True@2")]),
         ),
-        Merge::Write(json!([held("Accepted=True@2", OLD), held("Programmed=True@2", NOW)])),
+        MergeResult::Write(json!([stored("Accepted=True@2", OLD), stored("Programmed=True@2", NOW)])),
     );
 }
 
 #[test]
 fn nothing_is_written_when_nothing_differs() {
-    let before = json!([held("Accepted=True@1", OLD), foreign(), held("Programmed=True@1", OLD)]);
+    let before = json!([stored("Accepted=True@1", OLD), foreign(), stored("Programmed=True@1", OLD)]);
     let same = json!([desired("Programmed=True@1"), desired("Accepted=True@1")]);
-    assert_eq!(gateway_conditions(&before, &same), Merge::Unchanged);
+    assert_eq!(gateway_conditions(&before, &same), MergeResult::Unchanged);
 }
 
 #[test]
-fn foreign_conditions_stay_in_every_field_and_stale_ones_of_ours_go() {
+fn foreign_conditions_are_preserved_and_our_stale_ones_removed() {
     assert_eq!(
         gateway_conditions(
-            &json!([held("AddressesAssigned=False@1", OLD), foreign(), held("Accepted=True@1", OLD)]),
+            &json!([stored("AddressesAssigned=False@1", OLD), foreign(), stored("Accepted=True@1", OLD)]),
             &json!([desired("Accepted=True@2"), desired("ResolvedRefs=True@2")]),
         ),
-        Merge::Write(json!([foreign(), held("Accepted=True@2", OLD), held("ResolvedRefs=True@2", NOW)])),
+        MergeResult::Write(json!([
+            foreign(),
+            stored("Accepted=True@2", OLD),
+            stored("ResolvedRefs=True@2", NOW)
+        ])),
     );
 }
 
 #[test]
-fn what_was_judged_on_a_newer_generation_is_not_overwritten() {
-    let newer = json!([held("Accepted=True@3", OLD)]);
-    assert_eq!(gateway_conditions(&newer, &json!([desired("Accepted=False@2")])), Merge::Stale);
-    let entry = |short| json!({"parents": [parent("gw", US, &json!([held(short, OLD)]))]});
+fn a_status_from_a_newer_generation_is_not_overwritten() {
+    let newer = json!([stored("Accepted=True@3", OLD)]);
+    assert_eq!(gateway_conditions(&newer, &json!([desired("Accepted=False@2")])), MergeResult::Stale);
+    let entry = |short| json!({"parents": [parent("gw", US, &json!([stored(short, OLD)]))]});
     let none = json!({"parents": []});
-    assert_eq!(merged_at(Kind::HttpRoute, 2, &entry("Accepted=True@3"), &none), Merge::Stale);
-    assert_eq!(merged_at(Kind::HttpRoute, 3, &entry("Accepted=True@3"), &none), Merge::Write(none));
+    assert_eq!(merged_at(Kind::HttpRoute, 2, &entry("Accepted=True@3"), &none), MergeResult::Stale);
+    assert_eq!(merged_at(Kind::HttpRoute, 3, &entry("Accepted=True@3"), &none), MergeResult::Write(none));
 }
 
 #[test]
-fn foreign_conditions_of_a_newer_generation_hold_nobody_up() {
-    let theirs = held("example.com/Checked=True@9", OLD);
+fn foreign_conditions_of_a_newer_generation_do_not_block_a_write() {
+    let theirs = stored("example.com/Checked=True@9", OLD);
     assert_eq!(
         gateway_conditions(&json!([theirs]), &json!([desired("Accepted=True@1")])),
-        Merge::Write(json!([theirs, held("Accepted=True@1", NOW)])),
+        MergeResult::Write(json!([theirs, stored("Accepted=True@1", NOW)])),
     );
 }
 
 #[test]
 fn in_a_full_list_of_conditions_foreign_ones_stay() {
-    let theirs: Vec<Value> = (0..7).map(|n| held(&format!("example.com/C{n}=True@1"), OLD)).collect();
-    let Merge::Write(after) = gateway_conditions(
+    let theirs: Vec<Value> = (0..7).map(|n| stored(&format!("example.com/C{n}=True@1"), OLD)).collect();
+    let MergeResult::Write(after) = gateway_conditions(
         &json!(theirs),
         &json!([desired("Accepted=True@1"), desired("Programmed=True@1")]),
     ) else {
-        panic!("one of ours finds room")
+        panic!("one of ours must fit")
     };
     assert_eq!(after.as_array().unwrap()[..7], theirs);
-    assert_eq!(after.as_array().unwrap()[7..], [held("Accepted=True@1", NOW)]);
+    assert_eq!(after.as_array().unwrap()[7..], [stored("Accepted=True@1", NOW)]);
 }
 
 #[test]
-fn listeners_follow_the_spec_and_keep_what_others_put_into_them() {
+fn listeners_follow_the_spec_and_keep_what_others_added() {
     let listener = |name, routes, conditions: Value| json!({"name": name, "attachedRoutes": routes, "supportedKinds": [], "conditions": conditions});
-    let mut known =
-        listener("b", 1, json!([foreign(), held("Accepted=True@1", OLD), held("Conflicted=True@1", OLD)]));
+    let mut known = listener(
+        "b",
+        1,
+        json!([foreign(), stored("Accepted=True@1", OLD), stored("Conflicted=True@1", OLD)]),
+    );
     known["theirs"] = json!({"x": 1});
     let before = json!({"conditions": [], "listeners": [listener("gone", 0, json!([foreign()])), known]});
-    let wanted = json!({"conditions": [], "listeners": [
+    let ours = json!({"conditions": [], "listeners": [
         {"name": "a", "attachedRoutes": 0, "conditions": [desired("Accepted=False@2")]},
         {"name": "b", "attachedRoutes": 2, "supportedKinds": [{"kind": "HTTPRoute"}], "conditions": [desired("Accepted=True@2")]},
     ]});
-    let mut b = listener("b", 2, json!([foreign(), held("Accepted=True@2", OLD)]));
+    let mut b = listener("b", 2, json!([foreign(), stored("Accepted=True@2", OLD)]));
     b["theirs"] = json!({"x": 1});
     b["supportedKinds"] = json!([{"kind": "HTTPRoute"}]);
-    let a = listener("a", 0, json!([held("Accepted=False@2", NOW)]));
+    let a = listener("a", 0, json!([stored("Accepted=False@2", NOW)]));
     let after = json!({"conditions": [], "listeners": [a, b]});
-    assert_eq!(merged(Kind::Gateway, &before, &wanted), Merge::Write(after.clone()));
-    assert_eq!(merged(Kind::ListenerSet, &before, &wanted), Merge::Write(after.clone()));
-    assert_eq!(merged(Kind::Gateway, &after, &wanted), Merge::Unchanged);
+    assert_eq!(merged(Kind::Gateway, &before, &ours), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::ListenerSet, &before, &ours), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::Gateway, &after, &ours), MergeResult::Unchanged);
 }
 
 #[test]
-fn what_a_gateway_no_longer_has_goes() {
+fn fields_that_a_gateway_no_longer_has_are_removed() {
     let before = json!({
         "conditions": [], "listeners": [], "attachedListenerSets": 1, "theirs": 1,
         "addresses": [{"type": "IPAddress", "value": "10.0.0.1"}],
     });
     let after = json!({"conditions": [], "listeners": [], "attachedListenerSets": 0, "theirs": 1});
-    assert_eq!(merged(Kind::Gateway, &before, &json!({"attachedListenerSets": 0})), Merge::Write(after));
+    assert_eq!(
+        merged(Kind::Gateway, &before, &json!({"attachedListenerSets": 0})),
+        MergeResult::Write(after)
+    );
 }
 
 #[test]
 fn a_class_has_conditions_and_features_in_one_write() {
-    let wanted =
+    let ours =
         json!({"conditions": [desired("Accepted=True@1")], "supportedFeatures": [{"name": "Gateway"}]});
-    let before = json!({"conditions": [held("Accepted=Unknown@0", "1970-01-01T00:00:00Z")]});
+    let before = json!({"conditions": [stored("Accepted=Unknown@0", "1970-01-01T00:00:00Z")]});
     let after =
-        json!({"conditions": [held("Accepted=True@1", NOW)], "supportedFeatures": [{"name": "Gateway"}]});
-    assert_eq!(merged(Kind::GatewayClass, &before, &wanted), Merge::Write(after));
+        json!({"conditions": [stored("Accepted=True@1", NOW)], "supportedFeatures": [{"name": "Gateway"}]});
+    assert_eq!(merged(Kind::GatewayClass, &before, &ours), MergeResult::Write(after));
 }
 
 fn parent(name: &str, controller: &str, conditions: &Value) -> Value {
@@ -159,47 +169,47 @@ fn parent(name: &str, controller: &str, conditions: &Value) -> Value {
 }
 
 #[test]
-fn entries_of_other_controllers_stay_where_and_as_they_are() {
+fn entries_of_other_controllers_keep_their_position_and_content() {
     let theirs = parent("gw", THEM, &json!([{"type": "Accepted", "odd": true}]));
     let before = json!({"parents": [
-        parent("b", US, &json!([held("Accepted=True@1", OLD)])),
+        parent("b", US, &json!([stored("Accepted=True@1", OLD)])),
         theirs,
-        parent("stale", US, &json!([held("Accepted=True@1", OLD)])),
+        parent("stale", US, &json!([stored("Accepted=True@1", OLD)])),
     ]});
-    let wanted = json!({"parents": [
+    let ours = json!({"parents": [
         parent("gw", US, &json!([desired("Accepted=True@2")])),
         parent("b", US, &json!([desired("Accepted=True@2"), desired("ResolvedRefs=True@2")])),
     ]});
     let after = json!({"parents": [
-        parent("b", US, &json!([held("Accepted=True@2", OLD), held("ResolvedRefs=True@2", NOW)])),
+        parent("b", US, &json!([stored("Accepted=True@2", OLD), stored("ResolvedRefs=True@2", NOW)])),
         theirs,
-        parent("gw", US, &json!([held("Accepted=True@2", NOW)])),
+        parent("gw", US, &json!([stored("Accepted=True@2", NOW)])),
     ]});
-    assert_eq!(merged(Kind::HttpRoute, &before, &wanted), Merge::Write(after.clone()));
+    assert_eq!(merged(Kind::HttpRoute, &before, &ours), MergeResult::Write(after.clone()));
     assert_eq!(
-        merged(Kind::HttpRoute, &after, &wanted),
-        Merge::Unchanged,
+        merged(Kind::HttpRoute, &after, &ours),
+        MergeResult::Unchanged,
         "the order of entries means nothing"
     );
 }
 
 #[test]
-fn entries_are_told_apart_by_section_and_port_and_not_by_spelt_out_defaults() {
+fn entries_are_keyed_by_section_and_port_with_defaults_applied() {
     let entry = |reference: Value, condition: Value| json!({"parentRef": reference, "controllerName": US, "conditions": [condition]});
     let long = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw", "port": 80});
     let before = json!({"parents": [
-        entry(json!({"name": "gw"}), held("Accepted=True@1", OLD)),
-        entry(json!({"name": "gw", "port": 80}), held("Accepted=False@1", OLD)),
+        entry(json!({"name": "gw"}), stored("Accepted=True@1", OLD)),
+        entry(json!({"name": "gw", "port": 80}), stored("Accepted=False@1", OLD)),
     ]});
-    let wanted = json!({"parents": [
+    let ours = json!({"parents": [
         entry(long.clone(), desired("Accepted=False@1")),
         entry(json!({"name": "gw", "sectionName": "web"}), desired("Accepted=True@1")),
     ]});
     let after = json!({"parents": [
-        entry(long, held("Accepted=False@1", OLD)),
-        entry(json!({"name": "gw", "sectionName": "web"}), held("Accepted=True@1", NOW)),
+        entry(long, stored("Accepted=False@1", OLD)),
+        entry(json!({"name": "gw", "sectionName": "web"}), stored("Accepted=True@1", NOW)),
     ]});
-    assert_eq!(merged(Kind::TlsRoute, &before, &wanted), Merge::Write(after));
+    assert_eq!(merged(Kind::TlsRoute, &before, &ours), MergeResult::Write(after));
 }
 
 #[test]
@@ -209,45 +219,46 @@ fn in_full_lists_of_entries_foreign_ones_stay() {
         (Kind::BackendTlsPolicy, "ancestors", "ancestorRef", 16),
     ] {
         let entry = |name: String, controller, condition: Value| json!({reference: {"name": name}, "controllerName": controller, "conditions": [condition]});
-        let theirs = (0..max - 1).map(|n| entry(format!("x{n}"), THEM, held("Accepted=True@1", OLD)));
+        let theirs = (0..max - 1).map(|n| entry(format!("x{n}"), THEM, stored("Accepted=True@1", OLD)));
         let theirs: Vec<Value> = theirs.collect();
         let ours = ["a", "b"].map(|name| entry(name.into(), US, desired("Accepted=True@1")));
-        let Merge::Write(after) = merged(kind, &json!({ field: theirs }), &json!({ field: ours })) else {
-            panic!("one of ours finds room")
+        let MergeResult::Write(after) = merged(kind, &json!({ field: theirs }), &json!({ field: ours }))
+        else {
+            panic!("one of ours must fit")
         };
         let after = after[field].as_array().unwrap();
         assert_eq!(after[..max - 1], theirs);
-        assert_eq!(after[max - 1..], [entry("a".into(), US, held("Accepted=True@1", NOW))]);
+        assert_eq!(after[max - 1..], [entry("a".into(), US, stored("Accepted=True@1", NOW))]);
     }
 }
 
 #[test]
-fn an_object_of_others_without_status_gets_none() {
-    assert_eq!(merged(Kind::HttpRoute, &Value::Null, &json!({"parents": []})), Merge::Unchanged);
+fn a_foreign_object_without_a_status_gets_none() {
+    assert_eq!(merged(Kind::HttpRoute, &Value::Null, &json!({"parents": []})), MergeResult::Unchanged);
     let theirs = json!({"parents": [parent("gw", THEM, &json!([]))]});
-    assert_eq!(merged(Kind::HttpRoute, &theirs, &json!({"parents": []})), Merge::Unchanged);
+    assert_eq!(merged(Kind::HttpRoute, &theirs, &json!({"parents": []})), MergeResult::Unchanged);
 }
 
 #[test]
-fn what_the_served_schema_lacks_is_no_difference() {
+fn pruned_fields_do_not_count_as_a_difference() {
     let controllers = [Arc::from(US)];
-    let mut lacks = Lacks::default();
-    let wanted = json!({"conditions": [desired("Accepted=True@1")], "attachedListenerSets": 0});
-    let written = match merged(Kind::Gateway, &Value::Null, &wanted) {
-        Merge::Write(written) => written,
+    let mut pruned = PrunedFields::default();
+    let ours = json!({"conditions": [desired("Accepted=True@1")], "attachedListenerSets": 0});
+    let written = match merged(Kind::Gateway, &Value::Null, &ours) {
+        MergeResult::Write(written) => written,
         other => panic!("{other:?}"),
     };
-    let mut answered = written.clone();
-    answered.as_object_mut().unwrap().remove("attachedListenerSets");
-    assert!(lacks.learn(&written, &answered));
-    let author = Author { controllers: &controllers, now: NOW, lacks: &lacks };
-    assert_eq!(merge(Kind::Gateway, 1, &answered, &wanted, &author), Merge::Unchanged);
+    let mut returned = written.clone();
+    returned.as_object_mut().unwrap().remove("attachedListenerSets");
+    assert!(pruned.learn(&written, &returned));
+    let context = MergeContext { controllers: &controllers, now: NOW, pruned: &pruned };
+    assert_eq!(merge(Kind::Gateway, 1, &returned, &ours, &context), MergeResult::Unchanged);
 }
 
-fn withdrawn(kind: Kind, before: &Value, managed_fields: &Value) -> Merge {
+fn withdrawn(kind: Kind, before: &Value, managed_fields: &Value) -> MergeResult {
     let controllers = [Arc::from(US)];
-    let author = Author { controllers: &controllers, now: NOW, lacks: &Lacks::default() };
-    withdraw(kind, 2, before, managed_fields, &author)
+    let context = MergeContext { controllers: &controllers, now: NOW, pruned: &PrunedFields::default() };
+    withdraw(kind, 2, before, managed_fields, &context)
 }
 
 fn manager(named: &str, status: &Value) -> Value {
@@ -259,14 +270,14 @@ fn accepted_fields() -> Value {
 }
 
 #[test]
-fn what_only_we_own_is_taken_back_from_a_gateway_of_another_class() {
+fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
     let before = json!({
         "addresses": [{"value": "10.0.0.1"}],
-        "conditions": [held("Accepted=True@1", OLD), held("Programmed=True@2", OLD), held("ResolvedRefs=True@1", OLD), foreign()],
+        "conditions": [stored("Accepted=True@1", OLD), stored("Programmed=True@2", OLD), stored("ResolvedRefs=True@1", OLD), foreign()],
         "listeners": [
-            {"name": "a", "attachedRoutes": 1, "conditions": [held("Accepted=True@1", OLD)]},
-            {"name": "b", "attachedRoutes": 1, "conditions": [held("Accepted=True@1", OLD), foreign()]},
-            {"name": "theirs", "attachedRoutes": 1, "conditions": [held("Accepted=True@2", OLD)]},
+            {"name": "a", "attachedRoutes": 1, "conditions": [stored("Accepted=True@1", OLD)]},
+            {"name": "b", "attachedRoutes": 1, "conditions": [stored("Accepted=True@1", OLD), foreign()]},
+            {"name": "theirs", "attachedRoutes": 1, "conditions": [stored("Accepted=True@2", OLD)]},
         ],
     });
     let entry =
@@ -286,44 +297,44 @@ fn what_only_we_own_is_taken_back_from_a_gateway_of_another_class() {
         "lastTransitionTime": "1970-01-01T00:00:00Z",
     });
     let after = json!({
-        "conditions": [default, held("Programmed=True@2", OLD), foreign()],
+        "conditions": [default, stored("Programmed=True@2", OLD), foreign()],
         "listeners": [
             {"name": "b", "attachedRoutes": 1, "conditions": [foreign()]},
-            {"name": "theirs", "attachedRoutes": 1, "conditions": [held("Accepted=True@2", OLD)]},
+            {"name": "theirs", "attachedRoutes": 1, "conditions": [stored("Accepted=True@2", OLD)]},
         ],
     });
     let fields = json!([manager("portcullis", &ours), manager("other", &theirs)]);
-    assert_eq!(withdrawn(Kind::Gateway, &before, &fields), Merge::Write(after.clone()));
-    assert_eq!(withdrawn(Kind::Gateway, &after, &fields), Merge::Unchanged);
+    assert_eq!(withdrawn(Kind::Gateway, &before, &fields), MergeResult::Write(after.clone()));
+    assert_eq!(withdrawn(Kind::Gateway, &after, &fields), MergeResult::Unchanged);
 }
 
 #[test]
-fn nothing_is_taken_back_that_another_manager_wrote_or_shares() {
-    let before = json!({"conditions": [held("Accepted=True@1", OLD)]});
+fn fields_that_another_manager_wrote_or_shares_are_not_withdrawn() {
+    let before = json!({"conditions": [stored("Accepted=True@1", OLD)]});
     let fields = json!({"f:conditions": {"k:{\"type\":\"Accepted\"}": accepted_fields()}});
     let theirs = json!([manager("other", &fields)]);
-    assert_eq!(withdrawn(Kind::Gateway, &before, &theirs), Merge::Unchanged);
+    assert_eq!(withdrawn(Kind::Gateway, &before, &theirs), MergeResult::Unchanged);
     let shared = json!([manager("portcullis", &fields), manager("other", &fields)]);
-    assert_eq!(withdrawn(Kind::Gateway, &before, &shared), Merge::Unchanged);
+    assert_eq!(withdrawn(Kind::Gateway, &before, &shared), MergeResult::Unchanged);
 }
 
 #[test]
-fn our_entries_are_taken_back_by_their_controller_name() {
+fn our_entries_are_withdrawn_by_controller_name() {
     let theirs = parent("gw", THEM, &json!([]));
-    let before = json!({"parents": [theirs, parent("gw", US, &json!([held("Accepted=True@2", OLD)]))]});
+    let before = json!({"parents": [theirs, parent("gw", US, &json!([stored("Accepted=True@2", OLD)]))]});
     let after = json!({"parents": [theirs]});
-    assert_eq!(withdrawn(Kind::GrpcRoute, &before, &Value::Null), Merge::Write(after));
+    assert_eq!(withdrawn(Kind::GrpcRoute, &before, &Value::Null), MergeResult::Write(after));
 }
 
-/// Entries of EnvoyProxies name no controller: ours are those that we have something to say of.
+/// EnvoyProxy entries name no controller, so ours are those that the desired status lists.
 #[test]
-fn of_an_envoy_proxy_the_entries_that_we_speak_of_are_replaced_and_those_of_what_is_gone_removed() {
+fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
     let entry = |kind: &str, name: &str, conditions: Value| json!({"ancestorRef": {"group": "gateway.networking.k8s.io", "kind": kind, "name": name}, "conditions": conditions});
-    let theirs = entry("Gateway", "theirs", json!([held("Accepted=True@1", OLD)]));
+    let theirs = entry("Gateway", "theirs", json!([stored("Accepted=True@1", OLD)]));
     let before = json!({"ancestors": [
-        entry("Gateway", "gone", json!([held("Accepted=True@1", OLD)])),
+        entry("Gateway", "gone", json!([stored("Accepted=True@1", OLD)])),
         theirs,
-        entry("GatewayClass", "ours", json!([held("Accepted=True@1", OLD), held("Warning=True@1", OLD)])),
+        entry("GatewayClass", "ours", json!([stored("Accepted=True@1", OLD), stored("Warning=True@1", OLD)])),
     ]});
     let desired = json!({"ancestors": [
         entry("GatewayClass", "ours", json!([desired("Accepted=False@1")])),
@@ -332,9 +343,9 @@ fn of_an_envoy_proxy_the_entries_that_we_speak_of_are_replaced_and_those_of_what
     ]});
     let after = json!({"ancestors": [
         theirs,
-        entry("GatewayClass", "ours", json!([held("Accepted=False@1", NOW)])),
-        entry("Gateway", "new", json!([held("Accepted=True@1", NOW)])),
+        entry("GatewayClass", "ours", json!([stored("Accepted=False@1", NOW)])),
+        entry("Gateway", "new", json!([stored("Accepted=True@1", NOW)])),
     ]});
-    assert_eq!(merged(Kind::EnvoyProxy, &before, &desired), Merge::Write(after.clone()));
-    assert_eq!(merged(Kind::EnvoyProxy, &after, &Value::Null), Merge::Unchanged);
+    assert_eq!(merged(Kind::EnvoyProxy, &before, &desired), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::EnvoyProxy, &after, &Value::Null), MergeResult::Unchanged);
 }

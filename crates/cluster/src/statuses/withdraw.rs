@@ -1,48 +1,49 @@
-//! Taking back what we wrote on an object that is no more our concern.
+//! Removes our status from an object that we no longer manage.
 
 use portcullis_api::Kind;
 use serde_json::{Map, Value, json};
 
 use super::level::Level;
-use super::{Author, Merge, list, merge, own_fields, text};
+use super::{MergeContext, MergeResult, list, merge, own_fields, text};
 use crate::writer::FIELD_MANAGER;
 
-/// Which fields of an object's status its `metadata.managedFields` call ours, and nobody else's.
+/// Which status fields only we own, according to `metadata.managedFields`.
 ///
 /// Source: the API server's field management ("Server-Side Apply", FieldsV1). A PUT makes its `fieldManager` the
-/// owner of what it changed, so another controller that takes an object over takes the fields over as well.
+/// owner of the fields that it changed, so a controller that takes an object over also takes over those fields.
 #[derive(Clone, Debug)]
-struct Claims<'a> {
+struct FieldOwnership<'a> {
     ours: Vec<&'a Value>,
     others: Vec<&'a Value>,
 }
 
-impl<'a> Claims<'a> {
+impl<'a> FieldOwnership<'a> {
     /// Reads `metadata.managedFields`.
-    fn of(managed_fields: &'a Value, manager: &str) -> Claims<'a> {
-        let mut claims = Claims { ours: Vec::new(), others: Vec::new() };
+    fn of(managed_fields: &'a Value, manager: &str) -> FieldOwnership<'a> {
+        let mut ownership = FieldOwnership { ours: Vec::new(), others: Vec::new() };
         for entry in managed_fields.as_array().into_iter().flatten() {
             let Some(status) = entry.get("fieldsV1").and_then(|fields| fields.get("f:status")) else {
                 continue;
             };
             match text(entry, "manager") == Some(manager) {
-                true => claims.ours.push(status),
-                false => claims.others.push(status),
+                true => ownership.ours.push(status),
+                false => ownership.others.push(status),
             }
         }
-        claims
+        ownership
     }
 
-    /// Whether the field at this path below `status` is ours alone.
+    /// Whether we are the only owner of the field at this path under `status`.
     fn covers(&self, path: &[&str]) -> bool {
-        let has = |claims: &[&Value]| claims.iter().any(|fields| at(fields, path).is_some());
+        let has = |ownership: &[&Value]| ownership.iter().any(|fields| at(fields, path).is_some());
         has(&self.ours) && !has(&self.others)
     }
 
-    /// The claims below an item of a list, such as a listener.
-    fn below(&self, path: &[&str]) -> Claims<'a> {
-        let narrow = |claims: &[&'a Value]| claims.iter().filter_map(|fields| at(fields, path)).collect();
-        Claims { ours: narrow(&self.ours), others: narrow(&self.others) }
+    /// The ownership of the fields under a list item, such as a listener.
+    fn below(&self, path: &[&str]) -> FieldOwnership<'a> {
+        let narrow =
+            |ownership: &[&'a Value]| ownership.iter().filter_map(|fields| at(fields, path)).collect();
+        FieldOwnership { ours: narrow(&self.ours), others: narrow(&self.others) }
     }
 }
 
@@ -50,41 +51,41 @@ fn at<'a>(fields: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(fields, |fields, step| fields.get(step))
 }
 
-/// How FieldsV1 names an item of a list by the field that is its key.
+/// The FieldsV1 name of a list item with this key field.
 fn item(key: &str, value: &str) -> String {
     format!("k:{}", json!({key: value}))
 }
 
-/// The status to write so that nothing of ours stays. `managed_fields` are the object's `metadata.managedFields`,
-/// and may be null for kinds whose statuses name us.
+/// The status with our parts removed. `managed_fields` is the object's `metadata.managedFields`, and may be null
+/// for kinds whose statuses name their owner.
 ///
-/// Entries of `parents` and `ancestors` name us. Elsewhere only what [`Claims`] call ours is taken back: conditions
-/// return to what the CRD fills in, the rest is removed.
+/// Entries of `parents` and `ancestors` name their owner. Elsewhere, only what [`FieldOwnership`] attributes to us
+/// is withdrawn: conditions are reset to the CRD's defaults and the rest is removed.
 pub(crate) fn withdraw(
     kind: Kind,
     generation: i64,
     before: &Value,
     managed_fields: &Value,
-    author: &Author<'_>,
-) -> Merge {
+    context: &MergeContext<'_>,
+) -> MergeResult {
     if !names_no_owner(kind) {
-        return merge(kind, generation, before, &Value::Null, author);
+        return merge(kind, generation, before, &Value::Null, context);
     }
-    let Some(mut after) = before.as_object().cloned() else { return Merge::Unchanged };
-    let claims = &Claims::of(managed_fields, FIELD_MANAGER);
+    let Some(mut after) = before.as_object().cloned() else { return MergeResult::Unchanged };
+    let ownership = &FieldOwnership::of(managed_fields, FIELD_MANAGER);
     for field in own_fields(kind) {
-        if claims.covers(&[&format!("f:{field}")]) {
+        if ownership.covers(&[&format!("f:{field}")]) {
             after.remove(*field);
         }
     }
     let level = Level::Object(kind);
-    replace(&mut after, "conditions", conditions(level, list(before, "conditions"), claims));
-    let listeners = list(before, "listeners").iter().filter_map(|entry| listener(entry, claims));
+    replace(&mut after, "conditions", conditions(level, list(before, "conditions"), ownership));
+    let listeners = list(before, "listeners").iter().filter_map(|entry| listener(entry, ownership));
     replace(&mut after, "listeners", listeners.collect());
-    Merge::of(before, after)
+    MergeResult::of(before, after)
 }
 
-/// Whether statuses of this kind leave open who wrote them.
+/// Whether statuses of this kind do not say which controller wrote them.
 pub(crate) fn names_no_owner(kind: Kind) -> bool {
     matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::Backend)
 }
@@ -95,11 +96,11 @@ fn replace(status: &mut Map<String, Value>, field: &str, list: Vec<Value>) {
     }
 }
 
-fn conditions(level: Level, before: &[Value], claims: &Claims<'_>) -> Vec<Value> {
+fn conditions(level: Level, before: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
     let after = before.iter().filter_map(|condition| {
         let named = text(condition, "type").unwrap_or_default();
         let ours = level.types().contains(&named)
-            && claims.covers(&["f:conditions", &item("type", named), "f:status"]);
+            && ownership.covers(&["f:conditions", &item("type", named), "f:status"]);
         if !ours {
             return Some(condition.clone());
         }
@@ -108,12 +109,12 @@ fn conditions(level: Level, before: &[Value], claims: &Claims<'_>) -> Vec<Value>
     after.collect()
 }
 
-/// A listener's entry without our conditions; gone if that leaves nobody's.
-fn listener(entry: &Value, claims: &Claims<'_>) -> Option<Value> {
+/// A listener's entry without our conditions, or `None` if nothing foreign remains in it.
+fn listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<Value> {
     let key = item("name", text(entry, "name").unwrap_or_default());
-    let claims = claims.below(&["f:listeners", &key]);
-    let kept = conditions(Level::Listener, list(entry, "conditions"), &claims);
-    if kept.is_empty() && claims.covers(&["f:name"]) {
+    let ownership = ownership.below(&["f:listeners", &key]);
+    let kept = conditions(Level::Listener, list(entry, "conditions"), &ownership);
+    if kept.is_empty() && ownership.covers(&["f:name"]) {
         return None;
     }
     let mut entry = entry.clone();
@@ -123,7 +124,7 @@ fn listener(entry: &Value, claims: &Claims<'_>) -> Option<Value> {
     Some(entry)
 }
 
-/// A condition as the CRDs default it.
+/// The CRDs' default for a condition.
 fn pending(condition_type: &str) -> Value {
     json!({
         "type": condition_type,

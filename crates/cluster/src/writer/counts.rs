@@ -1,14 +1,15 @@
 //! [`WriteCounts`].
 
-/// What a [`StatusWriter`](super::StatusWriter) has done since its start.
+/// The counters of a [`StatusWriter`](super::StatusWriter) since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteCounts {
     /// Statuses that were written.
     pub written: u64,
-    /// Writes that met a newer version of the object, and were merged anew.
+    /// Writes that conflicted with a newer version of the object and were merged again.
     pub conflicts: u64,
-    /// Requests that failed otherwise, and are tried again with back-off.
+    /// Requests that failed for other reasons and are retried with backoff.
     pub failures: u64,
-    /// Objects that are being written or wait for it; 0 once everything is settled, or while another one leads.
+    /// Objects being written or queued. 0 once everything is reconciled, or while this controller is not the
+    /// leader.
     pub pending: usize,
 }

@@ -1,4 +1,4 @@
-//! [`Entry`]: what a writer knows of one object, and what follows from it.
+//! [`Entry`]: the writer's state for one object, and the request that follows from it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,157 +7,168 @@ use backon::ExponentialBackoff;
 use portcullis_api::{Kind, ObjectKey};
 use serde_json::Value;
 
-use super::flight::Task;
-use super::pace;
-use crate::age::Age;
-use crate::statuses::{Author, Lacks, Merge, merge, names_no_owner, withdraw};
-use crate::{Held, Packed};
+use super::retry;
+use super::task::Task;
+use crate::resource_version::ResourceVersion;
+use crate::statuses::{MergeContext, MergeResult, PrunedFields, merge, names_no_owner, withdraw};
+use crate::{ObservedObject, PackedJson};
 
-/// What we want of an object's status.
+/// The desired status of an object.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) enum Wanted {
-    /// Nobody has said yet.
+pub(super) enum DesiredStatus {
+    /// Not set yet.
     #[default]
-    Unsaid,
-    /// Nothing of ours.
+    Unknown,
+    /// Our part should be absent.
     Nothing,
-    /// This.
-    Status(Packed),
+    /// This status.
+    Status(PackedJson),
 }
 
-/// One object.
+/// The writer's state for one object.
 #[derive(Debug, Default)]
 pub(super) struct Entry {
-    /// The newest that is known of what the API server holds; none: there is no such object.
-    pub(super) held: Option<Held>,
-    pub(super) wanted: Wanted,
-    /// In the queue.
+    /// The newest known live state, or `None` if the object does not exist.
+    pub(super) observed: Option<ObservedObject>,
+    pub(super) desired: DesiredStatus,
+    /// Whether it is in the queue.
     pub(super) queued: bool,
-    /// A request is in flight.
-    pub(super) flying: bool,
-    /// The delays after failures in a row.
+    /// Whether a request is in flight.
+    pub(super) in_flight: bool,
+    /// The backoff after consecutive failures.
     pub(super) delays: Option<ExponentialBackoff>,
     /// The resource version that the request in flight was made against.
-    flown: Option<Arc<str>>,
-    /// A write met a newer version than `held`.
+    sent_version: Option<Arc<str>>,
+    /// Whether a write conflicted with a version newer than `observed`.
     stale: bool,
-    /// The last write that came back otherwise than it was sent, and how it came back: writing it again is no use.
-    echo: Option<(Packed, Option<Packed>)>,
-    /// The uid of the object from which everything of ours was taken back.
+    /// The last status that the API server altered, as sent and as stored. Writing it again would change nothing.
+    altered_write: Option<(PackedJson, Option<PackedJson>)>,
+    /// The uid of the object that our status was withdrawn from.
     withdrawn: Option<Arc<str>>,
 }
 
 impl Entry {
-    /// Whether there is nothing left to remember.
-    pub(super) fn is_spent(&self) -> bool {
-        self.held.is_none() && !matches!(self.wanted, Wanted::Status(_)) && !self.flying
+    /// Whether the entry can be dropped.
+    pub(super) fn is_obsolete(&self) -> bool {
+        self.observed.is_none() && !matches!(self.desired, DesiredStatus::Status(_)) && !self.in_flight
     }
 
-    /// Takes what the API server holds, unless something newer is known.
-    pub(super) fn hold(&mut self, held: Held) {
-        if self.held.as_ref().is_none_or(|known| !is_older(&held, known)) {
-            self.stale &=
-                self.held.as_ref().is_some_and(|known| known.resource_version == held.resource_version);
-            self.held = Some(held);
+    /// Records the live state, unless a newer one is known.
+    pub(super) fn observe(&mut self, observed: ObservedObject) {
+        if self.observed.as_ref().is_none_or(|known| !is_older(&observed, known)) {
+            self.stale &= self
+                .observed
+                .as_ref()
+                .is_some_and(|known| known.resource_version == observed.resource_version);
+            self.observed = Some(observed);
         }
     }
 
-    /// Notes that there is no such object.
-    pub(super) fn lose(&mut self) {
-        self.held = None;
+    /// Records that the object does not exist.
+    pub(super) fn mark_deleted(&mut self) {
+        self.observed = None;
         self.stale = false;
     }
 
-    /// Notes how the API server holds what was written, and learns what its schema lacks.
-    pub(super) fn settle(&mut self, written: &Value, held: Held, lacks: &mut Lacks) {
-        let answered = &held.status();
-        if answered != written {
-            lacks.learn(written, answered);
-            self.echo = Some((Packed::new(written), held.status.clone()));
+    /// Records the result of a write, and learns which fields the schema prunes.
+    pub(super) fn record_write(
+        &mut self,
+        written: &Value,
+        observed: ObservedObject,
+        pruned: &mut PrunedFields,
+    ) {
+        let returned = &observed.status();
+        if returned != written {
+            pruned.learn(written, returned);
+            self.altered_write = Some((PackedJson::new(written), observed.status.clone()));
         } else {
-            self.echo = None;
+            self.altered_write = None;
         }
-        self.landed(held);
+        self.succeeded(observed);
     }
 
-    /// Notes that nothing of ours is left on the object.
-    pub(super) fn cleaned(&mut self, held: Held) {
-        self.withdrawn = Some(Arc::clone(&held.uid));
-        self.landed(held);
+    /// Records that our status was withdrawn.
+    pub(super) fn record_withdrawal(&mut self, observed: ObservedObject) {
+        self.withdrawn = Some(Arc::clone(&observed.uid));
+        self.succeeded(observed);
     }
 
-    /// Notes the object as it was read after a conflict; that conflict counts until a write succeeds.
-    pub(super) fn read(&mut self, held: Held) {
+    /// Records the object as read after a conflict. The conflict counts towards the backoff until a write succeeds.
+    pub(super) fn read(&mut self, observed: ObservedObject) {
         self.stale = false;
-        self.hold(held);
+        self.observe(observed);
     }
 
-    fn landed(&mut self, held: Held) {
+    fn succeeded(&mut self, observed: ObservedObject) {
         self.delays = None;
-        self.read(held);
+        self.read(observed);
     }
 
-    /// Notes that a request is made.
-    pub(super) fn take_off(&mut self) {
-        self.flying = true;
-        self.flown = self.held.as_ref().map(|held| Arc::clone(&held.resource_version));
+    /// Records that a request was started.
+    pub(super) fn start_request(&mut self) {
+        self.in_flight = true;
+        self.sent_version = self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));
     }
 
-    /// Notes a conflict: the object is read anew, unless a newer version comes first. A second one in a row waits.
+    /// Records a conflict: the object is read again, unless a newer version arrives first. Consecutive conflicts
+    /// back off.
     pub(super) fn conflict(&mut self) -> Option<Duration> {
-        self.stale = self.flown == self.held.as_ref().map(|held| Arc::clone(&held.resource_version));
+        self.stale = self.sent_version
+            == self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));
         match &mut self.delays {
             Some(delays) => delays.next(),
             None => {
-                self.delays = Some(pace::delays());
+                self.delays = Some(retry::delays());
                 None
             }
         }
     }
 
-    /// Notes a failure; gives the delay until the next try.
+    /// Records a failure and returns the delay before the retry.
     pub(super) fn failure(&mut self) -> Option<Duration> {
-        self.delays.get_or_insert_with(pace::delays).next()
+        self.delays.get_or_insert_with(retry::delays).next()
     }
 
-    /// What is to be asked of the API server, if anything.
-    pub(super) fn task(&self, key: &ObjectKey, author: &Author<'_>) -> Option<Task> {
-        let held = self.held.as_ref()?;
+    /// The request that is needed, if any.
+    pub(super) fn task(&self, key: &ObjectKey, context: &MergeContext<'_>) -> Option<Task> {
+        let observed = self.observed.as_ref()?;
         if self.stale {
-            return Some(Task::Get { version: held.version });
+            return Some(Task::Get { version: observed.version });
         }
-        let status = &held.status();
-        let merged = match &self.wanted {
-            Wanted::Unsaid => return None,
-            Wanted::Status(wanted) => merge(key.kind, held.generation, status, &wanted.value(), author),
-            Wanted::Nothing if names_no_owner(key.kind) => return self.withdrawal(key.kind, held),
-            Wanted::Nothing => withdraw(key.kind, held.generation, status, &Value::Null, author),
+        let status = &observed.status();
+        let merged = match &self.desired {
+            DesiredStatus::Unknown => return None,
+            DesiredStatus::Status(desired) => {
+                merge(key.kind, observed.generation, status, &desired.value(), context)
+            }
+            DesiredStatus::Nothing if names_no_owner(key.kind) => return self.withdrawal(key.kind, observed),
+            DesiredStatus::Nothing => withdraw(key.kind, observed.generation, status, &Value::Null, context),
         };
         match merged {
-            Merge::Write(status) if !self.is_echo(&status, held) => {
-                Some(Task::Put { held: held.clone(), status })
+            MergeResult::Write(status) if !self.repeats_altered_write(&status, observed) => {
+                Some(Task::Put { observed: observed.clone(), status })
             }
-            Merge::Write(_) | Merge::Unchanged | Merge::Stale => None,
+            MergeResult::Write(_) | MergeResult::Unchanged | MergeResult::Stale => None,
         }
     }
 
-    fn is_echo(&self, status: &Value, held: &Held) -> bool {
-        self.echo
+    fn repeats_altered_write(&self, status: &Value, observed: &ObservedObject) -> bool {
+        self.altered_write
             .as_ref()
-            .is_some_and(|(written, answered)| written.value() == *status && *answered == held.status)
+            .is_some_and(|(written, returned)| written.value() == *status && *returned == observed.status)
     }
 
-    /// Whose the conditions are must be read from the object itself.
-    fn withdrawal(&self, kind: Kind, held: &Held) -> Option<Task> {
-        let clean = held.status.is_none() || self.withdrawn.as_ref() == Some(&held.uid);
-        (!clean).then(|| Task::Withdraw { kind, held: held.clone() })
+    /// Ownership of the conditions has to be read from the object's `managedFields`.
+    fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {
+        let clean = observed.status.is_none() || self.withdrawn.as_ref() == Some(&observed.uid);
+        (!clean).then(|| Task::Withdraw { kind, observed: observed.clone() })
     }
 }
 
-/// Whether one is an earlier version of the same object than the other.
+/// Whether `one` is an earlier version of the same object as `other`.
 ///
-/// Versions that are no numbers count as newer when they come later.
-fn is_older(one: &Held, other: &Held) -> bool {
-    let age = |held: &Held| Age::new(&held.resource_version);
-    one.uid == other.uid && age(other).is_beyond(&age(one))
+/// Non-numeric versions are ordered by arrival.
+fn is_older(one: &ObservedObject, other: &ObservedObject) -> bool {
+    let resource_version = |observed: &ObservedObject| ResourceVersion::new(&observed.resource_version);
+    one.uid == other.uid && resource_version(other).is_provably_newer_than(&resource_version(one))
 }

@@ -1,4 +1,4 @@
-//! A writer against an API server: what it writes, how often, and what it leaves alone.
+//! The status writer against a mock API server: what it writes, how often, and what it leaves alone.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use portcullis_api::Kind;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::Held;
+use crate::ObservedObject;
 use crate::mock::Cluster;
 
 const US: &str = "portcullis.dev/gateway-controller";
@@ -24,16 +24,16 @@ fn put(cluster: &Cluster, key: &ObjectKey) {
     cluster.put(&path(key), json!({"metadata": metadata, "spec": {}}));
 }
 
-/// What a watch would say about an object.
-fn seen(cluster: &Cluster, key: &ObjectKey) -> Seen {
-    let held = cluster.object(&path(key)).map(|object| Held {
+/// The observation that a watch would produce for an object.
+fn seen(cluster: &Cluster, key: &ObjectKey) -> Observation {
+    let held = cluster.object(&path(key)).map(|object| ObservedObject {
         version: "v1",
         uid: object["metadata"]["uid"].as_str().unwrap().into(),
         resource_version: object["metadata"]["resourceVersion"].as_str().unwrap().into(),
         generation: object["metadata"]["generation"].as_i64().unwrap(),
-        status: object.get("status").map(Packed::new),
+        status: object.get("status").map(PackedJson::new),
     });
-    Seen { key: key.clone(), held }
+    Observation { key: key.clone(), held }
 }
 
 fn entry(controller: &str, accepted: &str) -> Value {
@@ -43,32 +43,32 @@ fn entry(controller: &str, accepted: &str) -> Value {
     json!({"parentRef": {"name": "gw"}, "controllerName": controller, "conditions": [condition]})
 }
 
-fn wanted(accepted: &str) -> Option<Packed> {
-    Some(Packed::new(&json!({"parents": [entry(US, accepted)]})))
+fn desired(accepted: &str) -> Option<PackedJson> {
+    Some(PackedJson::new(&json!({"parents": [entry(US, accepted)]})))
 }
 
-struct Bench {
+struct Fixture {
     cluster: Cluster,
     writer: StatusWriter,
     leading: watch::Sender<bool>,
 }
 
-impl Bench {
-    fn new(cluster: &Cluster, leads: bool) -> Bench {
+impl Fixture {
+    fn new(cluster: &Cluster, leads: bool) -> Fixture {
         let (leading, led) = watch::channel(leads);
         let writer = StatusWriter::start(cluster.client(), vec![US.into()], led);
-        Bench { cluster: cluster.clone(), writer, leading }
+        Fixture { cluster: cluster.clone(), writer, leading }
     }
 
     fn see(&self, key: &ObjectKey) {
-        self.writer.seen(vec![seen(&self.cluster, key)]);
+        self.writer.observe(vec![seen(&self.cluster, key)]);
     }
 
-    fn want(&self, key: &ObjectKey, status: Option<Packed>) {
-        self.writer.want(vec![(key.clone(), status)]);
+    fn set_desired(&self, key: &ObjectKey, status: Option<PackedJson>) {
+        self.writer.set_desired(vec![(key.clone(), status)]);
     }
 
-    /// Waits until everything that was told before is done; the time is virtual.
+    /// Waits, in virtual time, until the writer is idle.
     async fn settled(&self) -> WriteCounts {
         tokio::time::sleep(Duration::from_millis(1)).await;
         *self.writer.counts().wait_for(|counts| counts.pending == 0).await.unwrap()
@@ -85,39 +85,39 @@ async fn a_status_is_written_once_and_a_restart_writes_nothing() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     for _ in 0..2 {
-        let bench = Bench::new(&cluster, true);
-        bench.see(&key);
-        bench.want(&key, wanted("True"));
-        bench.settled().await;
-        bench.see(&key);
-        bench.settled().await;
-        assert_eq!(bench.accepted(&key), "True");
+        let fixture = Fixture::new(&cluster, true);
+        fixture.see(&key);
+        fixture.set_desired(&key, desired("True"));
+        fixture.settled().await;
+        fixture.see(&key);
+        fixture.settled().await;
+        assert_eq!(fixture.accepted(&key), "True");
     }
     assert_eq!(cluster.requests(), [format!("PUT {}/status?fieldManager=portcullis", path(&key))]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_written_about_an_object_before_anybody_has_said_what() {
+async fn nothing_is_written_before_a_desired_status_is_set() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.settled().await;
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.settled().await;
     assert_eq!(cluster.requests(), [""; 0]);
 }
 
-/// Another controller writes its entry between our reading and our write: both stand in the end.
+/// Another controller writes its entry between our read and our write. Both entries must survive.
 #[tokio::test(start_paused = true)]
-async fn a_conflict_is_merged_anew() {
+async fn a_conflict_is_merged_again() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let theirs = entry("other.example/controller", "False");
     let status = json!({"parents": [theirs]});
     cluster.interfere(&path(&key), move |object| object["status"] = status);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
-    let counts = bench.settled().await;
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
+    let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.conflicts, counts.failures), (1, 1, 0));
     let parents = cluster.object(&path(&key)).unwrap()["status"]["parents"].clone();
     assert_eq!(parents[0], theirs);
@@ -125,158 +125,159 @@ async fn a_conflict_is_merged_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_newest_wish_wins_and_one_write_is_in_flight() {
+async fn the_newest_desired_status_wins_and_one_write_is_in_flight() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     cluster.latency(Duration::from_millis(100));
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_millis(50)).await;
-    bench.want(&key, wanted("Unknown"));
-    bench.want(&key, wanted("False"));
-    let counts = bench.settled().await;
+    fixture.set_desired(&key, desired("Unknown"));
+    fixture.set_desired(&key, desired("False"));
+    let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.conflicts), (2, 0));
-    assert_eq!(bench.accepted(&key), "False");
+    assert_eq!(fixture.accepted(&key), "False");
 }
 
-/// The watch is behind our own write: that is no reason to write again.
+/// The watch lags behind our own write.
 #[tokio::test(start_paused = true)]
-async fn what_was_seen_before_our_own_write_is_old_news() {
+async fn an_observation_older_than_our_write_is_ignored() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let bench = Bench::new(&cluster, true);
+    let fixture = Fixture::new(&cluster, true);
     let old = seen(&cluster, &key);
-    bench.writer.seen(vec![old.clone()]);
-    bench.want(&key, wanted("True"));
-    bench.settled().await;
-    bench.writer.seen(vec![old]);
-    bench.settled().await;
+    fixture.writer.observe(vec![old.clone()]);
+    fixture.set_desired(&key, desired("True"));
+    fixture.settled().await;
+    fixture.writer.observe(vec![old]);
+    fixture.settled().await;
     assert_eq!(cluster.requests().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_writes_and_who_takes_over_starts_at_once() {
+async fn only_the_leader_writes_and_a_new_leader_starts_immediately() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let bench = Bench::new(&cluster, false);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
-    bench.settled().await;
+    let fixture = Fixture::new(&cluster, false);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
+    fixture.settled().await;
     assert_eq!(cluster.requests(), [""; 0]);
-    bench.leading.send_replace(true);
-    bench.settled().await;
+    fixture.leading.send_replace(true);
+    fixture.settled().await;
     assert_eq!(cluster.writes().len(), 1);
-    bench.leading.send_replace(false);
-    bench.want(&key, wanted("False"));
-    bench.settled().await;
+    fixture.leading.send_replace(false);
+    fixture.set_desired(&key, desired("False"));
+    fixture.settled().await;
     assert_eq!(cluster.writes().len(), 1);
 }
 
-/// The lease is lost while the API server keeps an answer back: the request is dropped with it.
+/// Leadership is lost while a response is outstanding.
 #[tokio::test(start_paused = true)]
-async fn who_leads_no_more_drops_what_is_in_flight() {
+async fn losing_leadership_aborts_requests_in_flight() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     cluster.latency(Duration::from_secs(1));
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_millis(500)).await;
-    bench.leading.send_replace(false);
+    fixture.leading.send_replace(false);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(cluster.requests(), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn failures_are_tried_again_with_growing_delays() {
+async fn failures_are_retried_with_exponential_backoff() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    cluster.refuse(&[500, 503, 429]);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
+    cluster.fail_with(&[500, 503, 429]);
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
     let start = tokio::time::Instant::now();
-    let counts = bench.settled().await;
+    let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.failures), (1, 3));
     let waited = start.elapsed();
     assert!((1400..=2900).contains(&waited.as_millis()), "0.2 + 0.4 + 0.8 s, up to twice that: {waited:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_api_server_that_is_silent_for_minutes_gets_what_it_missed() {
+async fn a_write_succeeds_after_the_api_server_hangs_for_minutes() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    cluster.silent(true);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
+    cluster.hang(true);
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_secs(300)).await;
-    cluster.silent(false);
-    bench.settled().await;
-    assert_eq!(bench.accepted(&key), "True");
+    cluster.hang(false);
+    fixture.settled().await;
+    assert_eq!(fixture.accepted(&key), "True");
     assert_eq!(cluster.writes().len(), 1);
 }
 
 /// An API server that has just started does not know all CRDs yet.
 #[tokio::test(start_paused = true)]
-async fn what_is_not_found_is_tried_again_until_the_watch_says_that_it_is_gone() {
+async fn not_found_is_retried_until_the_watch_reports_the_deletion() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    cluster.refuse(&[404, 404]);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
-    let counts = bench.settled().await;
+    cluster.fail_with(&[404, 404]);
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
+    let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.failures), (1, 0));
     cluster.remove(&path(&key));
-    bench.want(&key, wanted("False"));
+    fixture.set_desired(&key, desired("False"));
     tokio::time::sleep(Duration::from_secs(10)).await;
-    bench.writer.seen(vec![Seen { key: key.clone(), held: None }]);
-    bench.settled().await;
+    fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
+    fixture.settled().await;
     let asked = cluster.requests().len();
     tokio::time::sleep(Duration::from_secs(300)).await;
     assert_eq!(cluster.requests().len(), asked);
 }
 
-/// A CRD of an older bundle drops a field of ours: it is written once and not missed again, on other objects too.
+/// An older CRD prunes one of our fields. It is sent once and then ignored, for other objects too.
 #[tokio::test(start_paused = true)]
-async fn what_the_schema_lacks_is_learned_from_the_first_answer() {
+async fn pruned_fields_are_learned_from_the_first_response() {
     let cluster = Cluster::default();
-    cluster.lacks("attachedListenerSets");
+    cluster.prune("attachedListenerSets");
     let keys = ["a", "b"].map(|name| ObjectKey::new(Kind::Gateway, "default", name));
-    let bench = Bench::new(&cluster, true);
+    let fixture = Fixture::new(&cluster, true);
     let conditions = entry("", "True")["conditions"].clone();
-    let wanted = |sets| Some(Packed::new(&json!({"conditions": conditions, "attachedListenerSets": sets})));
+    let desired =
+        |sets| Some(PackedJson::new(&json!({"conditions": conditions, "attachedListenerSets": sets})));
     for key in &keys {
         put(&cluster, key);
-        bench.see(key);
-        bench.want(key, wanted(0));
-        bench.settled().await;
-        bench.see(key);
-        bench.settled().await;
+        fixture.see(key);
+        fixture.set_desired(key, desired(0));
+        fixture.settled().await;
+        fixture.see(key);
+        fixture.settled().await;
     }
     assert_eq!(cluster.writes().len(), 2);
-    bench.want(&keys[0], wanted(1));
-    bench.settled().await;
+    fixture.set_desired(&keys[0], desired(1));
+    fixture.settled().await;
     assert_eq!(cluster.writes().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn entries_of_ours_go_when_no_parent_is_ours_any_more() {
+async fn our_entries_are_removed_when_no_parent_is_ours() {
     let (cluster, key) = (Cluster::default(), route("r"));
     let theirs = entry("other.example/controller", "True");
     let metadata = json!({"name": "r", "namespace": "default", "generation": 1});
     let status = json!({"parents": [entry(US, "True"), theirs]});
     cluster.put(&path(&key), json!({"metadata": metadata, "status": status}));
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, None);
-    bench.settled().await;
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, None);
+    fixture.settled().await;
     assert_eq!(cluster.object(&path(&key)).unwrap()["status"], json!({"parents": [theirs]}));
 }
 
-/// Conditions name no owner, so a Gateway of another class is read once to see whose they are.
+/// Conditions name no owner, so a Gateway of another class is read once to find out who owns them.
 #[tokio::test(start_paused = true)]
 async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one_is_left_alone() {
     let cluster = Cluster::default();
@@ -291,13 +292,13 @@ async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one
         key
     };
     let (ours, theirs) = (key("portcullis"), key("other"));
-    let bench = Bench::new(&cluster, true);
+    let fixture = Fixture::new(&cluster, true);
     for key in [&ours, &theirs] {
-        bench.see(key);
-        bench.want(key, None);
-        bench.settled().await;
-        bench.see(key);
-        bench.settled().await;
+        fixture.see(key);
+        fixture.set_desired(key, None);
+        fixture.settled().await;
+        fixture.see(key);
+        fixture.settled().await;
     }
     assert_eq!(cluster.object(&path(&ours)).unwrap()["status"]["conditions"][0]["status"], "Unknown");
     assert_eq!(cluster.object(&path(&theirs)).unwrap()["status"]["conditions"], condition);
@@ -310,31 +311,31 @@ async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one
 async fn an_object_of_the_same_name_is_another_object() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let bench = Bench::new(&cluster, true);
-    bench.see(&key);
-    bench.want(&key, wanted("True"));
-    bench.settled().await;
-    bench.writer.seen(vec![Seen { key: key.clone(), held: None }]);
+    let fixture = Fixture::new(&cluster, true);
+    fixture.see(&key);
+    fixture.set_desired(&key, desired("True"));
+    fixture.settled().await;
+    fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
     put(&cluster, &key);
-    bench.see(&key);
-    bench.settled().await;
-    assert_eq!(bench.accepted(&key), "True", "what is wanted holds for the new one, too");
+    fixture.see(&key);
+    fixture.settled().await;
+    assert_eq!(fixture.accepted(&key), "True", "the desired status applies to the new object too");
 }
 
-/// 2,000 routes with an API server that takes 20 ms an answer.
+/// 2,000 routes, with 20 ms of latency per response.
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_routes_settles_in_time() {
     let cluster = Cluster::default();
     cluster.latency(Duration::from_millis(20));
-    let bench = Bench::new(&cluster, true);
+    let fixture = Fixture::new(&cluster, true);
     let keys: Vec<ObjectKey> = (0..2000).map(|n| route(&format!("r{n}"))).collect();
     for key in &keys {
         put(&cluster, key);
-        bench.see(key);
-        bench.want(key, wanted("True"));
+        fixture.see(key);
+        fixture.set_desired(key, desired("True"));
     }
     let start = tokio::time::Instant::now();
-    let counts = bench.settled().await;
+    let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.conflicts, counts.failures), (2000, 0, 0));
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
 }

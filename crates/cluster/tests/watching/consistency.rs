@@ -1,4 +1,4 @@
-//! Watches of different kinds are unordered; what is handed on is in order all the same.
+//! Watches of different kinds are not ordered, but changes must still be delivered in dependency order.
 
 use crate::fake::Fake;
 use crate::objects::{class, gateway, namespace, route, service, slice};
@@ -33,7 +33,7 @@ async fn a_route_comes_no_earlier_than_its_service_and_endpoints() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_reads_go_on_to_what_was_read() {
+async fn references_are_read_transitively() {
     let fake = Fake::new();
     let mut watcher = Watcher::synced(&fake).await;
     fake.state().mute.extend(["gateways", "gatewayclasses", "namespaces"].map(str::to_owned));
@@ -48,13 +48,13 @@ async fn the_reads_go_on_to_what_was_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_refers_to_nothing_waits_for_the_answer_alone() {
+async fn a_dangling_reference_waits_only_for_the_read() {
     let (fake, mut watcher) = with_gateway().await;
     let begin = Instant::now();
     fake.put(route("r", "missing"));
     watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "r"))).await;
     assert!(begin.elapsed() < Duration::from_millis(5), "{:?}", begin.elapsed());
-    // Another version with the same reference is not asked about again.
+    // Another version with the same reference triggers no read.
     fake.state().requests.clear();
     let mut labelled = route("r", "missing");
     labelled["metadata"]["labels"] = json!({"a": "b"});
@@ -65,7 +65,7 @@ async fn what_refers_to_nothing_waits_for_the_answer_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_is_held_back_for_half_a_second_at_most_and_others_pass() {
+async fn a_route_is_deferred_for_at_most_half_a_second_and_blocks_no_other() {
     let (fake, mut watcher) = with_gateway().await;
     fake.put(service("a"));
     fake.put(slice("a"));
@@ -76,7 +76,7 @@ async fn a_route_is_held_back_for_half_a_second_at_most_and_others_pass() {
     fake.put(route("free", "a"));
     watcher.until(|watcher| watcher.has(&key(Kind::HttpRoute, "free"))).await;
     assert!(!watcher.has(&key(Kind::HttpRoute, "held")));
-    // A newer version takes the place of the one that is held back.
+    // A newer version replaces the deferred one.
     let mut newer = route("held", "b");
     newer["spec"]["hostnames"] = json!(["newer.example"]);
     fake.put(newer);
@@ -88,7 +88,7 @@ async fn a_route_is_held_back_for_half_a_second_at_most_and_others_pass() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_read_is_not_overwritten_by_older_events() {
+async fn a_read_result_is_not_overwritten_by_older_events() {
     let (fake, mut watcher) = with_gateway().await;
     fake.state().mute.insert("services".to_owned());
     let mut old = service("a");
@@ -102,7 +102,7 @@ async fn what_was_read_is_not_overwritten_by_older_events() {
     watcher.changes.clear();
     fake.unmute("services");
     watcher.for_a_while(Duration::from_secs(1)).await;
-    assert_eq!(watcher.changes, Vec::<String>::new(), "the watch tells nothing new");
+    assert_eq!(watcher.changes, Vec::<String>::new(), "the late events change nothing");
     let labels = watcher.store.get(&key(Kind::Service, "a")).unwrap().metadata().labels.clone().unwrap();
     assert_eq!(labels["age"], "new");
 }
@@ -123,7 +123,7 @@ async fn a_route_to_another_namespace_waits_for_the_grants_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_goes_no_earlier_than_the_route_turns_from_it() {
+async fn a_service_deletion_comes_after_the_route_update_that_drops_it() {
     let (fake, mut watcher) = with_gateway().await;
     for name in ["a", "b"] {
         fake.put(service(name));
@@ -138,13 +138,13 @@ async fn a_service_goes_no_earlier_than_the_route_turns_from_it() {
     watcher.until(|watcher| !watcher.has(&key(Kind::Service, "a"))).await;
     assert_eq!(watcher.changes, ["HTTPRoute/default/r", "-Service/default/a"]);
 
-    // One that still refers to it keeps nothing back, once it has been read again.
+    // A route that still refers to it delays the deletion only until the route has been read again.
     let begin = Instant::now();
     fake.delete(&service("b"));
     watcher.until(|watcher| !watcher.has(&key(Kind::Service, "b"))).await;
     assert!(begin.elapsed() < Duration::from_millis(5), "{:?}", begin.elapsed());
 
-    // Neither does one that cannot be read, for longer than half a second.
+    // A route that cannot be read delays it by at most half a second.
     fake.put(service("b"));
     watcher.until(|watcher| watcher.has(&key(Kind::Service, "b"))).await;
     fake.state().slow.insert("/apis/gateway.networking.k8s.io/v1/namespaces/default/httproutes/r".to_owned());

@@ -1,4 +1,4 @@
-//! An API server in memory: discovery, lists, watches and reads, with the faults that tests ask for.
+//! An in-memory API server: discovery, lists, watches and reads, with fault injection.
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -15,11 +15,11 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-/// The API server; clones are the same one.
+/// The API server. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Fake(Arc<Mutex<State>>);
 
-/// What it holds and how it behaves.
+/// Its objects and injected faults.
 #[derive(Default)]
 pub(crate) struct State {
     revision: u64,
@@ -27,22 +27,22 @@ pub(crate) struct State {
     served: BTreeMap<(String, String), Vec<String>>,
     /// By group and plural, then namespace and name.
     objects: BTreeMap<(String, String), BTreeMap<(String, String), Value>>,
-    /// Everything that has happened, with its revision.
+    /// Every event so far, with its revision.
     history: Vec<(u64, (String, String), &'static str, Value)>,
     watches: Vec<Watch>,
     /// Every request but watches, as method and path.
     pub(crate) requests: Vec<String>,
-    /// Plurals whose watches say nothing, until they are taken out.
+    /// Plurals whose watch events are withheld.
     pub(crate) mute: BTreeSet<String>,
-    /// Plurals that we may not read.
+    /// Plurals for which access is denied.
     pub(crate) forbidden: BTreeSet<String>,
-    /// Paths whose reads are answered after a second, with what was there when they were asked.
+    /// Paths whose responses are delayed by a second, and show the state at the time of the request.
     pub(crate) slow: BTreeSet<String>,
-    /// Whether nothing is answered.
+    /// Whether connections are refused.
     pub(crate) is_down: bool,
-    /// Whether lists come only in pages.
+    /// Whether only paginated lists are supported.
     pub(crate) has_no_streamed_lists: bool,
-    /// What happened up to here is forgotten.
+    /// The revision up to which history is compacted.
     compacted: u64,
 }
 
@@ -53,7 +53,7 @@ struct Watch {
     events: UnboundedSender<Value>,
 }
 
-/// `gateway.networking.k8s.io` or the like of an `apiVersion`; empty for `v1`.
+/// The group of an `apiVersion`, such as `gateway.networking.k8s.io`. Empty for `v1`.
 fn group_of(api_version: &str) -> String {
     api_version.split_once('/').map_or_else(String::new, |(group, _)| group.to_owned())
 }
@@ -78,7 +78,7 @@ fn name_of(object: &Value) -> (String, String) {
 }
 
 impl Fake {
-    /// An API server with the kinds of Kubernetes, and the Gateway API's in the versions of its standard channel.
+    /// An API server with the built-in kinds and the Gateway API's standard-channel versions.
     pub(crate) fn new() -> Self {
         let fake = Self::default();
         for (group, plural) in [
@@ -102,7 +102,7 @@ impl Fake {
         self.0.lock().unwrap()
     }
 
-    /// Serves a kind in these versions from now on; in none: no longer. Its CRD says so.
+    /// Serves a kind in these versions, or stops serving it if there are none, and updates its CRD.
     pub(crate) fn serve(&self, group: &str, plural: &str, versions: &[&str]) {
         let resource = (group.to_owned(), plural.to_owned());
         let mut state = self.state();
@@ -134,7 +134,7 @@ impl Fake {
         let old = objects.insert(name, object.clone());
         let event = if old.is_some() { "MODIFIED" } else { "ADDED" };
         state.history.push((revision, resource, event, object));
-        state.tell();
+        state.notify_watches();
     }
 
     /// Deletes an object.
@@ -147,17 +147,17 @@ impl Fake {
         let mut old = objects.remove(&name_of(object)).expect("it is there");
         old["metadata"]["resourceVersion"] = revision.to_string().into();
         state.history.push((revision, resource, "DELETED", old));
-        state.tell();
+        state.notify_watches();
     }
 
-    /// Lets the watches of a kind speak again.
+    /// Resumes the watch events of a kind.
     pub(crate) fn unmute(&self, plural: &str) {
         let mut state = self.state();
         state.mute.remove(plural);
-        state.tell();
+        state.notify_watches();
     }
 
-    /// Answers nothing, and ends every watch; or is there again.
+    /// Takes the server down, which closes every watch, or brings it back up.
     pub(crate) fn set_down(&self, is_down: bool) {
         let mut state = self.state();
         state.is_down = is_down;
@@ -166,7 +166,7 @@ impl Fake {
         }
     }
 
-    /// Forgets what has happened: watches that begin in the past are told so (410).
+    /// Compacts the history, so that watches from an earlier revision get 410.
     pub(crate) fn compact(&self) {
         let mut state = self.state();
         state.compacted = state.revision;
@@ -176,7 +176,7 @@ impl Fake {
         let fake = self.clone();
         let service = tower::service_fn(move |request: Request<Body>| {
             let is_slow = fake.state().slow.contains(request.uri().path());
-            let response = fake.state().answer(&request);
+            let response = fake.state().respond(&request);
             async move {
                 if is_slow {
                     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -188,9 +188,9 @@ impl Fake {
     }
 }
 
-type Answer = Response<BoxBody<Bytes, Infallible>>;
+type FakeResponse = Response<BoxBody<Bytes, Infallible>>;
 
-fn json_answer(status: StatusCode, body: &Value) -> Answer {
+fn json_response(status: StatusCode, body: &Value) -> FakeResponse {
     let frame = Frame::data(Bytes::from(body.to_string()));
     let body = StreamBody::new(futures::stream::once(async move { Ok(frame) }));
     Response::builder().status(status).body(BoxBody::new(body)).unwrap()
@@ -201,11 +201,11 @@ fn status(code: u16, reason: &str, message: &str) -> Value {
         "message": message})
 }
 
-fn refuse(code: u16, reason: &str, message: &str) -> Answer {
-    json_answer(StatusCode::from_u16(code).unwrap(), &status(code, reason, message))
+fn error_response(code: u16, reason: &str, message: &str) -> FakeResponse {
+    json_response(StatusCode::from_u16(code).unwrap(), &status(code, reason, message))
 }
 
-/// What a path names.
+/// A parsed request path.
 struct Target<'a> {
     resource: (String, String),
     version: &'a str,
@@ -235,8 +235,8 @@ impl<'a> Target<'a> {
 }
 
 impl State {
-    /// None: there is no connection.
-    fn answer(&mut self, request: &Request<Body>) -> Option<Answer> {
+    /// Returns `None` if the connection is refused.
+    fn respond(&mut self, request: &Request<Body>) -> Option<FakeResponse> {
         if self.is_down {
             return None;
         }
@@ -248,16 +248,16 @@ impl State {
         let accept =
             request.headers().get("accept").and_then(|value| value.to_str().ok()).unwrap_or_default();
         if path == "/apis" {
-            return Some(json_answer(StatusCode::OK, &self.discovery()));
+            return Some(json_response(StatusCode::OK, &self.discovery()));
         }
         let target = Target::read(path);
         let versions = self.served.get(&target.resource);
         if !versions.is_some_and(|versions| versions.iter().any(|version| version == target.version)) {
-            return Some(refuse(404, "NotFound", "the server could not find the requested resource"));
+            return Some(error_response(404, "NotFound", "the server could not find the requested resource"));
         }
         if self.forbidden.contains(&target.resource.1) {
             let message = format!("{} is forbidden: User \"portcullis\" cannot list it", target.resource.1);
-            return Some(refuse(403, "Forbidden", &message));
+            return Some(error_response(403, "Forbidden", &message));
         }
         let is_metadata_only = accept.contains("as=PartialObjectMetadata");
         if query.get("watch").is_some_and(|watch| watch == "true") {
@@ -268,15 +268,15 @@ impl State {
             Some(name) => {
                 let key = (target.namespace.unwrap_or_default().to_owned(), name.to_owned());
                 match self.objects.get(&target.resource).and_then(|objects| objects.get(&key)) {
-                    Some(object) => json_answer(StatusCode::OK, &object.clone()),
-                    None => refuse(404, "NotFound", "not found"),
+                    Some(object) => json_response(StatusCode::OK, &object.clone()),
+                    None => error_response(404, "NotFound", "not found"),
                 }
             }
             None => self.list(&target, query.get("labelSelector"), is_metadata_only),
         })
     }
 
-    fn list(&self, target: &Target<'_>, selector: Option<&String>, is_metadata_only: bool) -> Answer {
+    fn list(&self, target: &Target<'_>, selector: Option<&String>, is_metadata_only: bool) -> FakeResponse {
         let all = self.objects.get(&target.resource).into_iter().flatten();
         let within =
             all.filter(|((namespace, _), _)| target.namespace.is_none_or(|wanted| wanted == namespace));
@@ -285,9 +285,9 @@ impl State {
                 .and_then(|selector| selector.split_once('='))
                 .is_none_or(|(label, value)| object["metadata"]["labels"][label].as_str() == Some(value))
         });
-        let items: Vec<Value> = selected.map(|(_, object)| shown(object, is_metadata_only)).collect();
+        let items: Vec<Value> = selected.map(|(_, object)| render(object, is_metadata_only)).collect();
         let metadata = json!({"resourceVersion": self.revision.to_string()});
-        json_answer(
+        json_response(
             StatusCode::OK,
             &json!({"kind": "List", "apiVersion": "v1", "metadata": metadata, "items": items}),
         )
@@ -298,17 +298,17 @@ impl State {
         target: &Target<'_>,
         query: &BTreeMap<String, String>,
         is_metadata_only: bool,
-    ) -> Answer {
+    ) -> FakeResponse {
         let is_streamed_list = query.get("sendInitialEvents").is_some_and(|send| send == "true");
         if is_streamed_list && self.has_no_streamed_lists {
-            return refuse(422, "Invalid", "sendInitialEvents is forbidden");
+            return error_response(422, "Invalid", "sendInitialEvents is forbidden");
         }
         let since: u64 =
             query.get("resourceVersion").and_then(|since| since.parse().ok()).unwrap_or_default();
         let (events, receiver) = unbounded();
         if is_streamed_list {
             for object in self.objects.get(&target.resource).into_iter().flat_map(BTreeMap::values) {
-                let event = json!({"type": "ADDED", "object": shown(object, is_metadata_only)});
+                let event = json!({"type": "ADDED", "object": render(object, is_metadata_only)});
                 events.unbounded_send(event).unwrap();
             }
             let bookmark = json!({"type": "BOOKMARK", "object": {"kind": "X", "apiVersion": "v1", "metadata": {
@@ -322,19 +322,19 @@ impl State {
         }
         let sent_to = if is_streamed_list { self.revision } else { since };
         self.watches.push(Watch { resource: target.resource.clone(), is_metadata_only, sent_to, events });
-        self.tell();
+        self.notify_watches();
         stream(receiver)
     }
 
-    /// Tells watches what they have not been told.
-    fn tell(&mut self) {
+    /// Sends each watch its pending events.
+    fn notify_watches(&mut self) {
         for watch in &mut self.watches {
             if self.mute.contains(&watch.resource.1) {
                 continue;
             }
             for (revision, resource, event, object) in &self.history {
                 if *revision > watch.sent_to && *resource == watch.resource {
-                    let event = json!({"type": event, "object": shown(object, watch.is_metadata_only)});
+                    let event = json!({"type": event, "object": render(object, watch.is_metadata_only)});
                     let _ = watch.events.unbounded_send(event);
                 }
             }
@@ -361,7 +361,7 @@ impl State {
     }
 }
 
-fn shown(object: &Value, is_metadata_only: bool) -> Value {
+fn render(object: &Value, is_metadata_only: bool) -> Value {
     if is_metadata_only {
         let metadata = &object["metadata"];
         json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata})
@@ -370,7 +370,7 @@ fn shown(object: &Value, is_metadata_only: bool) -> Value {
     }
 }
 
-fn stream(events: UnboundedReceiver<Value>) -> Answer {
+fn stream(events: UnboundedReceiver<Value>) -> FakeResponse {
     let lines = events.map(|event| Ok(Frame::data(Bytes::from(format!("{event}\n")))));
     Response::new(BoxBody::new(StreamBody::new(lines)))
 }

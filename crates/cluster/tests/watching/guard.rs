@@ -1,4 +1,4 @@
-//! A malformed object harms itself alone.
+//! A malformed object affects only itself.
 
 use crate::fake::Fake;
 use crate::objects::{class, gateway, namespace};
@@ -16,7 +16,7 @@ async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
     fake.put(malformed.clone());
     let mut watcher = Watcher::synced(&fake).await;
     let (bad, good) = (key(Kind::Gateway, "bad"), key(Kind::Gateway, "good"));
-    assert!(watcher.is_refused(&bad) && !watcher.has(&bad));
+    assert!(watcher.is_rejected(&bad) && !watcher.has(&bad));
     let refusal = watcher.store.refused(&bad).unwrap();
     assert!(refusal.diagnostics.iter().any(|found| found.path.to_string() == "spec.listeners"));
     assert_eq!(refusal.written["spec"], malformed["spec"]);
@@ -27,14 +27,14 @@ async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
 
     fake.put(gateway("bad", 80, &[]));
     watcher.until(|watcher| watcher.has(&bad)).await;
-    assert!(!watcher.is_refused(&bad));
+    assert!(!watcher.is_rejected(&bad));
 
     fake.put(malformed.clone());
-    watcher.until(|watcher| watcher.is_refused(&bad)).await;
-    assert!(!watcher.has(&bad), "nothing is served from what is refused");
+    watcher.until(|watcher| watcher.is_rejected(&bad)).await;
+    assert!(!watcher.has(&bad), "a rejected object is not served");
 
     fake.delete(&malformed);
-    watcher.until(|watcher| !watcher.is_refused(&bad)).await;
+    watcher.until(|watcher| !watcher.is_rejected(&bad)).await;
     assert!(!watcher.held.contains_key(&bad));
 }
 
@@ -48,7 +48,7 @@ async fn metadata_of_any_form_does_not_end_a_watch() {
     fake.put(strange);
     fake.put(gateway("good", 80, &[]));
     watcher.until(|watcher| watcher.has(&key(Kind::Gateway, "good"))).await;
-    watcher.until(|watcher| watcher.is_refused(&key(Kind::Gateway, "strange"))).await;
+    watcher.until(|watcher| watcher.is_rejected(&key(Kind::Gateway, "strange"))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -62,6 +62,9 @@ async fn a_change_of_the_status_alone_is_no_change_to_the_store() {
     with_status["status"] = json!({"conditions": []});
     fake.put(with_status);
     watcher.until(|watcher| watcher.held[&web].status.is_some()).await;
-    assert_eq!(watcher.held[&web].status, Some(portcullis_cluster::Packed::new(&json!({"conditions": []}))));
+    assert_eq!(
+        watcher.held[&web].status,
+        Some(portcullis_cluster::PackedJson::new(&json!({"conditions": []})))
+    );
     assert_eq!(watcher.changes, Vec::<String>::new());
 }

@@ -1,4 +1,4 @@
-//! Kinds come and go while a feed runs.
+//! Kinds are added and removed while a feed runs.
 
 use crate::fake::Fake;
 use crate::objects::{class, gateway, route, service};
@@ -9,7 +9,7 @@ use serde_json::json;
 const GROUP: &str = "gateway.networking.k8s.io";
 
 #[tokio::test(start_paused = true)]
-async fn a_kind_that_appears_is_watched_and_its_objects_go_with_it() {
+async fn a_new_kind_is_watched_and_a_removed_kind_loses_its_objects() {
     let fake = Fake::new();
     fake.put(class());
     fake.put(gateway("web", 80, &[]));
@@ -50,7 +50,7 @@ async fn another_version_is_read_without_a_gap() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pages_are_listed_where_lists_are_not_streamed() {
+async fn falls_back_to_paginated_lists() {
     let fake = Fake::new();
     fake.state().has_no_streamed_lists = true;
     fake.put(class());

@@ -1,4 +1,4 @@
-//! What a feed makes of an API server, against one in memory that has the faults that are asked for.
+//! Tests of the feed against an in-memory API server with fault injection.
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,

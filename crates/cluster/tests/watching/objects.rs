@@ -26,7 +26,7 @@ pub(crate) fn gateway(name: &str, port: u16, secrets: &[&str]) -> Value {
         "spec": {"gatewayClassName": "portcullis", "listeners": [listener]}})
 }
 
-/// A route to a Service, of a Gateway `web`.
+/// A route from the Gateway `web` to a Service.
 pub(crate) fn route(name: &str, service: &str) -> Value {
     json!({"apiVersion": GATEWAY_API, "kind": "HTTPRoute",
         "metadata": {"name": name, "namespace": "default", "generation": 1},

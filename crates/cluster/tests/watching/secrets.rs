@@ -1,4 +1,4 @@
-//! Of Secrets, only those that some object refers to are read and kept.
+//! Only referenced Secrets are read and kept.
 
 use crate::fake::Fake;
 use crate::objects::{class, gateway, secret};
@@ -18,7 +18,7 @@ fn reads_of_secrets(fake: &Fake) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_what_is_referred_to_is_read() {
+async fn only_referenced_secrets_are_read() {
     let fake = Fake::new();
     fake.put(class());
     for name in ["a", "b", "unrelated"] {
@@ -31,13 +31,14 @@ async fn only_what_is_referred_to_is_read() {
     assert_eq!(content(&watcher, &a).as_deref(), Some(b"one".as_slice()), "it is there from the first batch");
     assert_eq!(reads_of_secrets(&fake), ["/api/v1/namespaces/default/secrets/a"]);
 
-    // A change is read, also one that nobody refers to is not.
+    // A change to a referenced Secret is read; a change to an unreferenced one is not.
     fake.put(secret("unrelated", "dHdv"));
     fake.put(secret("a", "dHdv"));
     watcher.until(|watcher| content(watcher, &a).as_deref() == Some(b"two")).await;
     assert_eq!(reads_of_secrets(&fake).len(), 2);
 
-    // The Gateway turns to another: it comes with its Secret, and the old one stays while `other` has it.
+    // The Gateway switches Secrets. The new one is delivered first, and the old one stays while `other` refers to
+    // it.
     fake.put(gateway("web", 443, &["b"]));
     watcher.changes.clear();
     watcher.until(|watcher| watcher.has(&b)).await;
@@ -49,7 +50,7 @@ async fn only_what_is_referred_to_is_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_secret_that_comes_later_is_read_then() {
+async fn a_secret_created_later_is_read_then() {
     let fake = Fake::new();
     fake.put(class());
     fake.put(gateway("web", 443, &["late"]));
@@ -65,7 +66,7 @@ async fn a_secret_that_comes_later_is_read_then() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_secret_that_comes_while_it_is_looked_for_is_read() {
+async fn a_secret_created_during_its_read_is_read_again() {
     let fake = Fake::new();
     fake.put(class());
     let mut watcher = Watcher::synced(&fake).await;

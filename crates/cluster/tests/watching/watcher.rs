@@ -2,33 +2,33 @@
 
 use crate::fake::Fake;
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_cluster::{Batch, Feed, Held, Problem};
+use portcullis_cluster::{Batch, Feed, ObservedObject, ReadProblem};
 use portcullis_store::{Change, ReportKey, Store};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Longer than any pause; time is not real in these tests.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Longer than any backoff. Time is virtual in these tests.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A feed, the store that it fills, and what it has said.
+/// A feed, the store that it fills, and a log of what it delivered.
 pub(crate) struct Watcher {
     feed: Feed,
     pub(crate) store: Store,
-    pub(crate) held: BTreeMap<ObjectKey, Held>,
-    pub(crate) problems: Vec<Problem>,
-    /// The keys of all changes, in order, those that were removed with a minus.
+    pub(crate) held: BTreeMap<ObjectKey, ObservedObject>,
+    pub(crate) problems: Vec<ReadProblem>,
+    /// The keys of all changes, in order. Removals are prefixed with a minus.
     pub(crate) changes: Vec<String>,
 }
 
 impl Watcher {
-    /// Begins, without waiting for anything.
+    /// Starts the feed without waiting.
     pub(crate) fn begin(fake: &Fake) -> Self {
         let feed = Feed::start(fake.client());
         let (store, held) = (Store::new(), BTreeMap::new());
         Self { feed, store, held, problems: Vec::new(), changes: Vec::new() }
     }
 
-    /// Begins, and waits until everything is there.
+    /// Starts the feed and waits for the initial sync.
     pub(crate) async fn synced(fake: &Fake) -> Self {
         let mut watcher = Self::begin(fake);
         while !watcher.next().await {}
@@ -36,20 +36,20 @@ impl Watcher {
         watcher
     }
 
-    /// Takes the next batch; says whether everything is there.
+    /// Applies the next batch. Returns whether the feed is synced.
     pub(crate) async fn next(&mut self) -> bool {
-        let batch = tokio::time::timeout(PATIENCE, self.feed.next()).await.expect("a batch");
+        let batch = tokio::time::timeout(TIMEOUT, self.feed.next()).await.expect("a batch");
         self.take(batch)
     }
 
-    /// Takes batches until the store is as wanted.
-    pub(crate) async fn until(&mut self, is_so: impl Fn(&Self) -> bool) {
-        while !is_so(self) {
+    /// Applies batches until the condition holds.
+    pub(crate) async fn until(&mut self, condition: impl Fn(&Self) -> bool) {
+        while !condition(self) {
             self.next().await;
         }
     }
 
-    /// Takes whatever comes in this time; it is not real.
+    /// Applies batches until none arrives for this much virtual time.
     pub(crate) async fn for_a_while(&mut self, time: Duration) {
         while let Ok(batch) = tokio::time::timeout(time, self.feed.next()).await {
             self.take(batch);
@@ -80,7 +80,7 @@ impl Watcher {
         self.store.get(key).is_some()
     }
 
-    pub(crate) fn is_refused(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_rejected(&self, key: &ObjectKey) -> bool {
         self.store.report(&ReportKey::Refused(key.clone())).is_some()
     }
 }

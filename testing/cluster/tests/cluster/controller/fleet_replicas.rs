@@ -42,7 +42,7 @@ async fn what_the_proxies_of_one_controller_refuse_is_written_by_another() {
     leader.arg(format!("--xds-address={host}:18000")).arg("--kubeconfig").arg(&stage.kubeconfig);
     stage.cluster.terminate(CONTROLLER);
     stage.cluster.run(LEADER, leader.env("POD_NAMESPACE", "portcullis")).unwrap();
-    eventually("it leads", async || stage.log(LEADER).contains("this controller leads").then_some(())).await;
+    eventually("it leads", async || stage.log(LEADER).contains("became the leader").then_some(())).await;
     stage.start_controller_of_fleets("envoy");
 
     let site = [

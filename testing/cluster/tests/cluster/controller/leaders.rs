@@ -44,7 +44,7 @@ async fn the_other_one_takes_over_from_a_leader_that_is_killed_while_it_writes()
     eprintln!("statuses right after {:?}", killed.elapsed());
     stage.attached(301).await;
     assert_eq!(stage.address("site", "web").await, address);
-    assert!(stage.log(STANDBY).contains("this controller leads"));
+    assert!(stage.log(STANDBY).contains("became the leader"));
 }
 
 /// Waits until some of the statuses are written.

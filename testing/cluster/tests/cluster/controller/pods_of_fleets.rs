@@ -152,7 +152,7 @@ async fn a_gateway_is_served_by_pods_that_come_and_go_with_it() {
         "apiVersion: v1\nkind: Service\nmetadata: {{namespace: {SITE}, name: other-{CLASS}}}\nspec: {{ports: [{{port: 1}}]}}\n---\n"
     );
     stage.cluster.apply(&(theirs + &gateway(CLASS, "other"))).unwrap();
-    let told = format!("Service {SITE}/other-{CLASS} exists and was not made for this Gateway");
+    let told = format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
     let tells = |status: &Value| {
         condition(status, "Programmed")
             .is_some_and(|found| found["status"] == "False" && found["message"].as_str() == Some(&told))

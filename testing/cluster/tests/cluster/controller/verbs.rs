@@ -67,7 +67,7 @@ async fn every_verb_of_every_resource_is_used_and_missed_by_name() {
         assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
         stage.start_controller();
         if !["watch", "list"].contains(&verb) {
-            says(&stage, before, "this controller leads").await;
+            says(&stage, before, "became the leader").await;
             says(&stage, before, "the cluster is read").await;
         }
         give_occasions(&stage, verb).await;
@@ -120,7 +120,7 @@ async fn the_lease_is_missed(stage: &mut Stage) {
         let mut whole = whole.clone();
         whole.metadata.resource_version = None;
         roles.replace(LEADER, &PostParams::default(), &whole).await.unwrap();
-        says(stage, before, "this controller leads").await;
+        says(stage, before, "became the leader").await;
     }
 }
 

@@ -1,0 +1,205 @@
+//! [`AddressAllocator`]: assigns pool addresses to Gateways.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portcullis_api::gateway::{AddressType, Gateway, GatewayAddress};
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
+
+use super::pool::{AddressPool, Family, next_free};
+use crate::{Observation, ObservedObject};
+
+/// Assigns a stable, dedicated address to each of our Gateways that needs one.
+///
+/// A Gateway keeps its addresses for its lifetime; after a restart they are recovered from its status. New Gateways
+/// get the lowest free address that no Gateway's spec names. Only the leader allocates; followers adopt the
+/// statuses that it writes.
+#[derive(Debug)]
+pub struct AddressAllocator {
+    pool: AddressPool,
+    controllers: Vec<Arc<str>>,
+    /// The addresses in each Gateway's status.
+    in_status: BTreeMap<ObjectKey, Vec<IpAddr>>,
+    /// The allocated addresses, as last reported.
+    allocated: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+    /// Addresses named in a Gateway's spec but allocated to another Gateway, as last reported.
+    conflicts: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+}
+
+impl AddressAllocator {
+    /// Creates an empty allocator. `controllers` are the `controllerName`s of our classes.
+    #[must_use]
+    pub fn new(pool: AddressPool, controllers: Vec<Arc<str>>) -> AddressAllocator {
+        AddressAllocator {
+            pool,
+            controllers,
+            in_status: BTreeMap::new(),
+            allocated: BTreeMap::new(),
+            conflicts: BTreeMap::new(),
+        }
+    }
+
+    /// Records the addresses in Gateways' statuses. Returns whether any changed.
+    pub fn observe(&mut self, seen: &[Observation]) -> bool {
+        let mut changed = false;
+        for Observation { key, held } in seen.iter().filter(|seen| seen.key.kind == Kind::Gateway) {
+            let addresses = status_addresses(held.as_ref());
+            changed |= match addresses.is_empty() {
+                true => self.in_status.remove(key).is_some(),
+                false => self.in_status.insert(key.clone(), addresses.clone()).as_ref() != Some(&addresses),
+            };
+        }
+        changed
+    }
+
+    /// Whether these changes can affect the allocation.
+    #[must_use]
+    pub fn is_affected_by(changes: &ChangeSet) -> bool {
+        changes.objects.iter().any(|key| matches!(key.kind, Kind::Gateway | Kind::GatewayClass))
+    }
+
+    /// Recomputes the allocation and returns the reports that changed.
+    ///
+    /// Call it only once all Gateways are known, or it may reassign the address of one that is not loaded yet.
+    pub fn update(&mut self, store: &Store, leads: bool) -> Vec<Change> {
+        let requests = AddressRequests::of(store, &self.controllers);
+        let allocated = self.allocate(&requests, leads);
+        let owners: BTreeMap<IpAddr, &ObjectKey> = allocated
+            .iter()
+            .flat_map(|(gateway, addresses)| addresses.iter().map(move |ip| (*ip, gateway)))
+            .collect();
+        let mut conflicts = BTreeMap::new();
+        for (gateway, named) in &requests.named {
+            let others = named.iter().filter(|ip| owners.get(*ip).is_some_and(|owner| *owner != gateway));
+            let others: Arc<[IpAddr]> = others.copied().collect();
+            if !others.is_empty() {
+                conflicts.insert(gateway.clone(), others);
+            }
+        }
+        let mut changes = Vec::new();
+        diff_reports(&self.allocated, &allocated, Report::Allotted, ReportKey::Allotted, &mut changes);
+        diff_reports(&self.conflicts, &conflicts, Report::Taken, ReportKey::Taken, &mut changes);
+        (self.allocated, self.conflicts) = (allocated, conflicts);
+        changes
+    }
+
+    /// Computes the allocation: Gateways keep their current addresses, oldest first, and the rest get free ones.
+    fn allocate(&self, requests: &AddressRequests, leads: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
+        let mut used = BTreeSet::new();
+        let mut kept = Vec::new();
+        for gateway in &requests.needing_address {
+            let known = self
+                .allocated
+                .get(gateway)
+                .filter(|allocated| leads && !allocated.is_empty())
+                .map(|allocated| &**allocated);
+            let known = known.or_else(|| self.in_status.get(gateway).map(Vec::as_slice)).unwrap_or_default();
+            let named = requests.named.get(gateway).map(Vec::as_slice).unwrap_or_default();
+            let known = known.iter().copied().filter(|ip| self.pool.contains(*ip) && !named.contains(ip));
+            let own = known.filter(|ip| used.insert(*ip));
+            kept.push((gateway, first_of_each_family(&own.collect::<Vec<_>>())));
+        }
+        used.extend(requests.named.values().flatten());
+        let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
+        let mut free: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
+        let mut allocated = BTreeMap::new();
+        for (gateway, mut addresses) in kept {
+            for (family, free) in families.iter().zip(&mut free).filter(|_| leads) {
+                if !addresses.iter().any(|ip| Family::of(*ip) == *family) {
+                    addresses.extend(next_free(free, &mut used));
+                }
+            }
+            allocated.insert(gateway.clone(), addresses.into());
+        }
+        allocated
+    }
+}
+
+/// The first address of each family.
+fn first_of_each_family(addresses: &[IpAddr]) -> Vec<IpAddr> {
+    let first = |family| addresses.iter().copied().find(|ip| Family::of(*ip) == family);
+    Family::ALL.into_iter().filter_map(first).collect()
+}
+
+/// The IP addresses in a Gateway's status. Hostnames are skipped.
+#[must_use]
+pub fn status_addresses(gateway: Option<&ObservedObject>) -> Vec<IpAddr> {
+    let status = gateway.map(ObservedObject::status);
+    let addresses =
+        status.as_ref().and_then(|status| status.get("addresses")?.as_array()).into_iter().flatten();
+    addresses.filter_map(|address| address.get("value")?.as_str()?.parse().ok()).collect()
+}
+
+/// The addresses that Gateways request.
+#[derive(Debug, Default)]
+struct AddressRequests {
+    /// Our Gateways that need a pool address, oldest first.
+    needing_address: Vec<ObjectKey>,
+    /// The addresses named in specs. Those of other controllers' Gateways are reserved too.
+    named: BTreeMap<ObjectKey, Vec<IpAddr>>,
+}
+
+impl AddressRequests {
+    fn of(store: &Store, controllers: &[Arc<str>]) -> AddressRequests {
+        let mut requests = AddressRequests::default();
+        let mut needing_address = Vec::new();
+        for object in store.list(Kind::Gateway) {
+            let Object::Gateway(gateway) = object else { continue };
+            let key = object.key();
+            if is_ours(store, gateway, controllers) && needs_address(gateway) {
+                needing_address.push((gateway.metadata.creation_timestamp.clone(), key.clone()));
+            }
+            // Cluster IPs come from the API server, not from the pool.
+            let named = gateway.spec.addresses.iter().filter(|address| !address.is_in_cluster());
+            let named: Vec<IpAddr> = named.filter_map(GatewayAddress::ip).collect();
+            if !named.is_empty() {
+                requests.named.insert(key, named);
+            }
+        }
+        needing_address.sort();
+        requests.needing_address = needing_address.into_iter().map(|(_, key)| key).collect();
+        requests
+    }
+}
+
+/// Whether the Gateway's class has one of these `controllerName`s.
+pub(crate) fn is_ours(store: &Store, gateway: &Gateway, controllers: &[Arc<str>]) -> bool {
+    let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
+    match store.get(&class) {
+        Some(Object::GatewayClass(class)) => {
+            controllers.iter().any(|ours| **ours == *class.spec.controller_name.as_str())
+        }
+        _ => false,
+    }
+}
+
+/// Source: `GatewaySpec.addresses`: without entries, or where an entry has no value, the implementation assigns.
+fn needs_address(gateway: &Gateway) -> bool {
+    let addresses = &gateway.spec.addresses;
+    addresses.is_empty()
+        || addresses.iter().any(|address| {
+            // The Service behind a cluster IP needs an endpoint address too.
+            address.address_type == AddressType::IpAddress && (address.is_open() || address.is_in_cluster())
+        })
+}
+
+/// Appends the reports and retractions that turn `before` into `after`.
+pub(crate) fn diff_reports(
+    before: &BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+    after: &BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+    report: fn(ObjectKey, Arc<[IpAddr]>) -> Report,
+    key: fn(ObjectKey) -> ReportKey,
+    changes: &mut Vec<Change>,
+) {
+    let gone = before.keys().filter(|gateway| !after.contains_key(*gateway));
+    changes.extend(gone.map(|gateway| Change::Retract(key(gateway.clone()))));
+    let differ = after.iter().filter(|(gateway, addresses)| before.get(*gateway) != Some(*addresses));
+    changes.extend(
+        differ.map(|(gateway, addresses)| Change::Report(report(gateway.clone(), Arc::clone(addresses)))),
+    );
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,217 @@
+//! [`WatchCache`]: the cluster's state as received so far, and which part of it was delivered.
+//!
+//! It does no I/O: messages go in, batches and commands come out. Objects are delivered in dependency order: one
+//! that refers to an unknown object is deferred until that object has been read.
+
+mod deferred;
+mod delivered;
+mod kinds;
+mod pending_reads;
+mod problems;
+mod received;
+mod referenced;
+mod tombstones;
+
+use crate::batch::{Batch, ProblemSubject};
+use crate::limits::MAX_DEFERRAL_AT_START;
+use crate::message::{Event, FeedMessage};
+use crate::reads::Dependency;
+use deferred::DeferredObject;
+use delivered::DeliveredObject;
+use kinds::WatchedKind;
+use pending_reads::PendingRead;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_store::{Change, Report};
+use referenced::ReferencedObject;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use tokio::time::Instant;
+use tombstones::Tombstones;
+
+/// I/O that the cache asks the feed to perform.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Command {
+    /// Watch a kind in this version, replacing any earlier watch. `task_id` tags its messages.
+    Watch { kind: Kind, version: &'static str, task_id: u64 },
+    /// Stop watching a kind.
+    Unwatch(Kind),
+    /// Start a read. `task_id` tags its messages.
+    Read { dependency: Dependency, version: &'static str, task_id: u64 },
+    /// Cancel a read.
+    CancelRead(Dependency),
+    /// Refresh API discovery.
+    RefreshDiscovery,
+}
+
+/// The progress of the initial sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SyncStage {
+    /// Some kind, or the CRDs, have not been listed yet.
+    Listing,
+    /// The references of the listed objects are being read.
+    Reading,
+    /// The delivered objects form a complete configuration.
+    Synced,
+}
+
+/// The cluster's state as received so far.
+pub(crate) struct WatchCache {
+    stage: SyncStage,
+    /// Whether the next batch is the first synced one.
+    is_first: bool,
+    /// `None` until discovery has responded.
+    kinds: Option<BTreeMap<Kind, WatchedKind>>,
+    /// Whether the installed CRDs have been reported.
+    has_definitions: bool,
+    /// The kinds last reported as not served.
+    unserved: Arc<[Kind]>,
+    /// The objects that were delivered.
+    delivered: HashMap<ObjectKey, DeliveredObject>,
+    /// Recently deleted objects.
+    tombstones: Tombstones,
+    /// Objects whose delivery is deferred.
+    deferred: HashMap<ObjectKey, DeferredObject>,
+    /// Deferred objects whose dependencies are all resolved.
+    ready: VecDeque<ObjectKey>,
+    /// Dependencies that are being read or waited for.
+    pending: HashMap<Dependency, PendingRead>,
+    /// Secrets and ConfigMaps that some object refers to.
+    referenced: HashMap<ObjectKey, ReferencedObject>,
+    /// The delivered objects that refer to each Service, Backend, Secret or ConfigMap.
+    referrers: HashMap<ObjectKey, HashSet<ObjectKey>>,
+    /// The number of delivered EndpointSlices of each Service.
+    endpoints: HashMap<ObjectKey, usize>,
+    problems: BTreeMap<ProblemSubject, String>,
+    batch: Batch,
+    commands: Vec<Command>,
+    /// The last ID given to a watch or read, to tell it from earlier ones.
+    last_task_id: u64,
+    now: Instant,
+}
+
+impl WatchCache {
+    pub(crate) fn new(now: Instant) -> Self {
+        Self {
+            stage: SyncStage::Listing,
+            is_first: true,
+            kinds: None,
+            has_definitions: false,
+            unserved: Arc::default(),
+            delivered: HashMap::new(),
+            tombstones: Tombstones::default(),
+            deferred: HashMap::new(),
+            ready: VecDeque::new(),
+            pending: HashMap::new(),
+            referenced: HashMap::new(),
+            referrers: HashMap::new(),
+            endpoints: HashMap::new(),
+            problems: BTreeMap::new(),
+            batch: Batch::default(),
+            commands: Vec::new(),
+            last_task_id: 0,
+            now,
+        }
+    }
+
+    /// Processes messages that had all arrived by `now`.
+    pub(crate) fn process(&mut self, now: Instant, messages: impl IntoIterator<Item = FeedMessage>) {
+        self.now = now;
+        for message in messages {
+            self.handle(message);
+            self.deliver_ready();
+        }
+        self.release_overdue();
+        self.advance();
+    }
+
+    /// Takes the pending commands.
+    pub(crate) fn commands(&mut self) -> Vec<Command> {
+        std::mem::take(&mut self.commands)
+    }
+
+    /// Takes the next batch, if any. Until the initial sync is complete, batches contain only problems.
+    pub(crate) fn take_batch(&mut self) -> Option<Batch> {
+        if self.stage != SyncStage::Synced {
+            let problems = std::mem::take(&mut self.batch.problems);
+            return (!problems.is_empty()).then(|| Batch { problems, ..Batch::default() });
+        }
+        if self.batch.is_empty() && !self.is_first {
+            return None;
+        }
+        self.is_first = false;
+        Some(Batch { synced: true, ..std::mem::take(&mut self.batch) })
+    }
+
+    /// The earliest time at which a deferred object times out.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deferred.values().filter_map(|deferred| deferred.until).min()
+    }
+
+    fn handle(&mut self, message: FeedMessage) {
+        match message {
+            FeedMessage::Served(served) => {
+                self.set_problem(ProblemSubject::Discovery, None);
+                self.set_served(&served);
+            }
+            FeedMessage::DiscoveryFailed(message) => {
+                self.set_problem(ProblemSubject::Discovery, Some(message))
+            }
+            FeedMessage::Definitions(versions) => {
+                self.has_definitions = true;
+                self.batch.changes.push(Change::Report(Report::BundleVersions(Arc::new(versions))));
+            }
+            FeedMessage::Watch { kind, task_id, event } => self.handle_watch_event(kind, task_id, event),
+            FeedMessage::Read { dependency, task_id, found } => {
+                for object in found {
+                    self.accept(dependency.kind(), object);
+                }
+                self.read_completed(&dependency, task_id);
+            }
+            FeedMessage::ReadFailed { dependency, task_id, failure } => {
+                self.read_failed(&dependency, task_id, failure)
+            }
+        }
+    }
+
+    fn handle_watch_event(&mut self, kind: Kind, task_id: u64, event: Event) {
+        if self.watched_kind(kind).is_none_or(|watched| watched.task_id != task_id) {
+            return; // from a cancelled watch
+        }
+        match event {
+            Event::Listing => self.begin_list(kind),
+            Event::Listed(object) | Event::Applied(object) => self.changed(kind, object),
+            Event::Deleted(object) => self.deleted(kind, &object),
+            Event::Complete => self.finish_list(kind),
+            Event::Failed(failure) => {
+                if failure.is_not_found() {
+                    self.commands.push(Command::RefreshDiscovery);
+                } else if !failure.is_expired() {
+                    self.set_problem(ProblemSubject::Kind(kind), Some(failure.message));
+                }
+                return;
+            }
+        }
+        self.set_problem(ProblemSubject::Kind(kind), None);
+    }
+
+    /// Moves to the next stage if the current one is complete.
+    fn advance(&mut self) {
+        if self.stage == SyncStage::Listing && self.has_definitions && self.is_listed() {
+            self.stage = SyncStage::Reading;
+            // Sorted, so that Gateways are processed before what attaches to them.
+            let deferred: BTreeSet<ObjectKey> = self.deferred.keys().cloned().collect();
+            for key in deferred {
+                self.await_dependencies(&key, self.now + MAX_DEFERRAL_AT_START);
+            }
+            self.deliver_ready();
+        }
+        if self.stage == SyncStage::Reading && !self.deferred.values().any(|deferred| deferred.is_initial) {
+            self.stage = SyncStage::Synced;
+        }
+    }
+
+    fn next_task_id(&mut self) -> u64 {
+        self.last_task_id += 1;
+        self.last_task_id
+    }
+}

@@ -1,0 +1,236 @@
+//! Deferred changes and their dependencies.
+
+use super::received::ReceivedObject;
+use super::{SyncStage, WatchCache};
+use crate::kinds::is_deferrable;
+use crate::limits::{MAX_DEFERRAL, MAX_REFERRERS_TO_CONFIRM};
+use crate::reads::Dependency;
+use crate::resource_version::ResourceVersion;
+use portcullis_api::{Kind, ObjectKey};
+use std::collections::HashSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A change whose delivery is deferred.
+#[derive(Debug)]
+pub(super) enum DeferredChange {
+    /// A new version.
+    Version(Box<ReceivedObject>),
+    /// A deletion.
+    Deleted(ResourceVersion),
+}
+
+/// An object with a deferred change.
+#[derive(Debug)]
+pub(super) struct DeferredObject {
+    change: DeferredChange,
+    dependencies: HashSet<Dependency>,
+    /// The deadline. `None` while the initial lists are in progress.
+    pub(super) until: Option<Instant>,
+    /// Whether it came from the initial lists.
+    pub(super) is_initial: bool,
+}
+
+impl DeferredObject {
+    /// Its resource version.
+    pub(super) fn resource_version(&self) -> &ResourceVersion {
+        match &self.change {
+            DeferredChange::Version(received) => &received.resource_version,
+            DeferredChange::Deleted(resource_version) => resource_version,
+        }
+    }
+
+    /// The API version it was read in, or `None` for a deletion.
+    pub(super) fn version(&self) -> Option<&'static str> {
+        match &self.change {
+            DeferredChange::Version(received) => Some(received.held.version),
+            DeferredChange::Deleted(_) => None,
+        }
+    }
+}
+
+impl WatchCache {
+    /// Delivers a new version of an object, or defers it in place of an earlier one.
+    pub(super) fn receive(&mut self, received: ReceivedObject) {
+        self.add_references(&received.targets);
+        let key = received.key.clone();
+        let earlier = self.drop_deferred(&key);
+        if !is_deferrable(key.kind) {
+            return self.deliver(received);
+        }
+        let is_initial =
+            self.stage == SyncStage::Listing || earlier.as_ref().is_some_and(|earlier| earlier.is_initial);
+        let change = DeferredChange::Version(Box::new(received));
+        let deferred = DeferredObject { change, dependencies: HashSet::new(), until: None, is_initial };
+        self.deferred.insert(key.clone(), deferred);
+        if self.stage != SyncStage::Listing {
+            let until = earlier.and_then(|earlier| earlier.until).unwrap_or(self.now + MAX_DEFERRAL);
+            self.await_dependencies(&key, until);
+        }
+    }
+
+    /// Handles a deletion. Its referrers may have been updated first, with their watch lagging behind, so they are
+    /// read again before the deletion is delivered.
+    pub(super) fn remove(&mut self, key: &ObjectKey, resource_version: ResourceVersion) {
+        self.tombstones.insert(key.clone(), resource_version.clone(), self.now);
+        let referrers = self.referrers.get(key).map_or(0, HashSet::len);
+        let needs_confirmation = self.stage == SyncStage::Synced
+            && self.delivered.contains_key(key)
+            && (1..=MAX_REFERRERS_TO_CONFIRM).contains(&referrers);
+        if !needs_confirmation {
+            return self.forget(key);
+        }
+        let until =
+            self.drop_deferred(key).and_then(|earlier| earlier.until).unwrap_or(self.now + MAX_DEFERRAL);
+        let change = DeferredChange::Deleted(resource_version);
+        let deferred =
+            DeferredObject { change, dependencies: HashSet::new(), until: None, is_initial: false };
+        self.deferred.insert(key.clone(), deferred);
+        self.await_dependencies(key, until);
+    }
+
+    /// Makes an object wait for its unknown references. If there are none, it is ready.
+    pub(super) fn await_dependencies(&mut self, key: &ObjectKey, until: Instant) {
+        let Some(deferred) = self.deferred.get(key) else { return };
+        let dependencies = match &deferred.change {
+            DeferredChange::Version(received) => self.dependencies_of(received),
+            DeferredChange::Deleted(_) => {
+                self.referrers.get(key).into_iter().flatten().cloned().map(Dependency::Object).collect()
+            }
+        };
+        for dependency in &dependencies {
+            self.wait_for(dependency, key);
+        }
+        if let Some(deferred) = self.deferred.get_mut(key) {
+            deferred.until = Some(until);
+            deferred.dependencies = dependencies;
+            if deferred.dependencies.is_empty() {
+                self.ready.push_back(key.clone());
+            }
+        }
+    }
+
+    /// What must be read before this version can be resolved: the references that the delivered version does not
+    /// have.
+    fn dependencies_of(&self, received: &ReceivedObject) -> HashSet<Dependency> {
+        let before = self.delivered.get(&received.key).map(|known| &*known.targets).unwrap_or_default();
+        let new = received.targets.iter().filter(|target| before.binary_search(target).is_err());
+        let mut dependencies = HashSet::new();
+        for target in new.filter(|target| self.watched_kind(target.kind).is_some()) {
+            if !self.delivered.contains_key(target) {
+                dependencies.insert(Dependency::Object(target.clone()));
+            }
+            if target.kind == Kind::Service && !self.endpoints.contains_key(target) {
+                dependencies.insert(Dependency::EndpointsOf(target.clone()));
+            }
+            if target.kind == Kind::Service && !self.delivered.contains_key(target) {
+                // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
+                self.require_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
+            }
+            let wants_grant = target.kind.is_namespaced()
+                && target.namespace != received.key.namespace
+                && !matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
+            if wants_grant {
+                self.require_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
+            }
+        }
+        if self.stage == SyncStage::Synced && !self.delivered.contains_key(&received.key) {
+            // A policy that was created earlier may arrive later, on another watch.
+            let key = &received.key;
+            let protects = |kind: &&Kind| {
+                kind.is_envoy_gateway_policy()
+                    && kind.can_protect()
+                    && kind.target_kinds().contains(&key.kind)
+            };
+            for kind in Kind::ALL.iter().filter(protects) {
+                self.require_namespace(*kind, &key.namespace, &mut dependencies);
+            }
+        }
+        dependencies
+    }
+
+    fn require_namespace(&self, kind: Kind, namespace: &Arc<str>, dependencies: &mut HashSet<Dependency>) {
+        if self.watched_kind(kind).is_some() {
+            dependencies.insert(Dependency::InNamespace(kind, Arc::clone(namespace)));
+        }
+    }
+
+    /// Makes the objects that waited for a namespace's policies also wait for those policies that are deferred.
+    pub(super) fn await_deferred_policies(&mut self, dependency: &Dependency, keys: &[ObjectKey]) {
+        let Dependency::InNamespace(Kind::BackendTlsPolicy, namespace) = dependency else { return };
+        let is_policy = |key: &&ObjectKey| key.kind == Kind::BackendTlsPolicy && key.namespace == *namespace;
+        let held: Vec<Dependency> =
+            self.deferred.keys().filter(is_policy).cloned().map(Dependency::Object).collect();
+        for key in keys.iter().filter(|key| !key.kind.is_policy()) {
+            for policy in &held {
+                if self
+                    .deferred
+                    .get_mut(key)
+                    .is_some_and(|deferred| deferred.dependencies.insert(policy.clone()))
+                {
+                    self.wait_for(policy, key);
+                }
+            }
+        }
+    }
+
+    /// Marks a dependency as resolved for these objects.
+    pub(super) fn release(&mut self, dependency: &Dependency, keys: Vec<ObjectKey>) {
+        for key in keys {
+            let Some(deferred) = self.deferred.get_mut(&key) else { continue };
+            if deferred.dependencies.remove(dependency) && deferred.dependencies.is_empty() {
+                self.ready.push_back(key);
+            }
+        }
+    }
+
+    /// Delivers the objects that have no dependencies left.
+    pub(super) fn deliver_ready(&mut self) {
+        while let Some(key) = self.ready.pop_front() {
+            if self.deferred.get(&key).is_some_and(|deferred| deferred.dependencies.is_empty())
+                && let Some(deferred) = self.deferred.remove(&key)
+            {
+                match deferred.change {
+                    DeferredChange::Version(received) => self.deliver(*received),
+                    DeferredChange::Deleted(_) => self.forget(&key),
+                }
+            }
+        }
+    }
+
+    /// Delivers the objects whose deadline has passed.
+    pub(super) fn release_overdue(&mut self) {
+        let is_overdue = |deferred: &DeferredObject| deferred.until.is_some_and(|until| until <= self.now);
+        let overdue = self.deferred.iter().filter(|(_, deferred)| is_overdue(deferred));
+        let mut overdue: Vec<ObjectKey> = overdue.map(|(key, _)| key.clone()).collect();
+        overdue.sort();
+        for key in overdue {
+            let Some(deferred) = self.deferred.get_mut(&key) else { continue };
+            let dependencies = std::mem::take(&mut deferred.dependencies);
+            tracing::debug!(%key, needs = ?dependencies, "delivering an object before all its references were read");
+            for dependency in dependencies {
+                self.remove_waiter(&dependency, &key);
+            }
+            self.ready.push_back(key);
+        }
+        self.deliver_ready();
+    }
+
+    /// Discards a deferred change because the object was deleted or replaced.
+    pub(super) fn drop_deferred(&mut self, key: &ObjectKey) -> Option<Superseded> {
+        let DeferredObject { change, dependencies, until, is_initial } = self.deferred.remove(key)?;
+        for dependency in dependencies {
+            self.remove_waiter(&dependency, key);
+        }
+        if let DeferredChange::Version(received) = change {
+            self.drop_references(Some(&received.targets));
+        }
+        Some(Superseded { until, is_initial })
+    }
+}
+
+/// What a deferred change passes on to the one that replaces it.
+pub(super) struct Superseded {
+    until: Option<Instant>,
+    is_initial: bool,
+}

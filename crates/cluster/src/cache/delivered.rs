@@ -1,0 +1,188 @@
+//! Delivery: each new version of an object is delivered once, in order.
+
+use super::WatchCache;
+use super::deferred::DeferredObject;
+use super::received::{Admission, ReceivedObject, held};
+use crate::batch::{Observation, ObservedObject};
+use crate::kinds::{WatchScope, watch_scope, writes_status_of};
+use crate::raw::RawObject;
+use crate::resource_version::ResourceVersion;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_store::{AncestorEntry, Change, Report, ReportKey, SERVICE_NAME};
+use std::sync::Arc;
+
+/// A delivered object.
+#[derive(Debug)]
+pub(super) struct DeliveredObject {
+    version: &'static str,
+    pub(super) resource_version: ResourceVersion,
+    fingerprint: u64,
+    is_rejected: bool,
+    pub(super) targets: Arc<[ObjectKey]>,
+    /// For an EndpointSlice, its Service.
+    service: Option<ObjectKey>,
+}
+
+impl WatchCache {
+    /// Accepts an object if it is newer than the version we have.
+    pub(super) fn accept(&mut self, kind: Kind, raw: RawObject) {
+        let Some(version) = self.watched_kind(kind).map(|watched| watched.version) else { return };
+        if raw.name().is_empty() {
+            tracing::warn!(%kind, "ignoring an object without a name");
+            return;
+        }
+        let key = raw.key(kind);
+        if watch_scope(kind) == WatchScope::Referenced && !self.referenced.contains_key(&key) {
+            return; // no longer referenced
+        }
+        self.mark_listed(&key);
+        let resource_version = ResourceVersion::new(raw.resource_version());
+        if self.tombstones.predates_deletion(&key, &resource_version) {
+            return;
+        }
+        let is_update = |old_age: &ResourceVersion, old_version: Option<&str>| {
+            resource_version.is_newer_than(old_age)
+                || (resource_version == *old_age && old_version.is_some_and(|old| old != version))
+        };
+        if let Some(deferred) = self.deferred.get(&key) {
+            if !is_update(deferred.resource_version(), deferred.version()) {
+                return;
+            }
+        } else if let Some(known) = self.delivered.get_mut(&key) {
+            if !is_update(&known.resource_version, Some(known.version)) {
+                return;
+            }
+            if known.fingerprint == raw.fingerprint && known.version == version {
+                known.resource_version = resource_version;
+                self.observe(&key, Some(held(version, &raw)));
+                return;
+            }
+        }
+        self.receive(ReceivedObject::admit(key, version, raw));
+    }
+
+    /// Handles a deletion reported by a watch.
+    pub(super) fn deleted(&mut self, kind: Kind, raw: &RawObject) {
+        let key = raw.key(kind);
+        let resource_version = ResourceVersion::new(raw.resource_version());
+        if self.newest(&key).is_some_and(|newest| !newest.is_provably_newer_than(&resource_version)) {
+            self.remove(&key, resource_version);
+        }
+    }
+
+    /// The newest version received.
+    pub(super) fn newest(&self, key: &ObjectKey) -> Option<&ResourceVersion> {
+        let deferred = self.deferred.get(key).map(DeferredObject::resource_version);
+        deferred.or_else(|| self.delivered.get(key).map(|known| &known.resource_version))
+    }
+
+    /// Delivers an object that has nothing left to wait for.
+    pub(super) fn deliver(&mut self, received: ReceivedObject) {
+        let ReceivedObject { key, resource_version, fingerprint, held, admission, targets } = received;
+        let old = self.delivered.remove(&key);
+        self.count_endpoints(old.as_ref().and_then(|old| old.service.as_ref()), false);
+        let service = service_of(&key, &admission);
+        self.count_endpoints(service.as_ref(), true);
+        let is_rejected = matches!(admission, Admission::Rejected(_));
+        match admission {
+            Admission::Admitted(object) => {
+                if old.as_ref().is_some_and(|old| old.is_rejected) {
+                    self.batch.changes.push(Change::Retract(ReportKey::Refused(key.clone())));
+                }
+                self.batch.changes.push(Change::Put(object));
+            }
+            Admission::Rejected(refusal) => {
+                for diagnostic in &refusal.diagnostics {
+                    tracing::warn!(%diagnostic, "rejected an invalid object from the cluster");
+                }
+                if old.as_ref().is_some_and(|old| !old.is_rejected) {
+                    self.batch.changes.push(Change::Remove(key.clone()));
+                }
+                self.batch.changes.push(Change::Report(Report::Refused(key.clone(), refusal)));
+            }
+        }
+        self.update_referrers(&key, old.as_ref().map(|old| &*old.targets), Some(&targets));
+        let version = held.version;
+        self.observe(&key, Some(held));
+        self.delivered.insert(
+            key.clone(),
+            DeliveredObject { version, resource_version, fingerprint, is_rejected, targets, service },
+        );
+        self.drop_references(old.map(|old| old.targets).as_deref());
+        self.on_delivered(&key);
+    }
+
+    /// Drops an object that was deleted or is no longer needed.
+    pub(super) fn forget(&mut self, key: &ObjectKey) {
+        self.drop_deferred(key);
+        if let Some(known) = self.delivered.remove(key) {
+            self.batch.changes.push(if known.is_rejected {
+                Change::Retract(ReportKey::Refused(key.clone()))
+            } else {
+                Change::Remove(key.clone())
+            });
+            self.count_endpoints(known.service.as_ref(), false);
+            self.update_referrers(key, Some(&known.targets), None);
+            self.observe(key, None);
+            self.drop_references(Some(&known.targets));
+        }
+        self.on_forgotten(key);
+    }
+
+    /// Updates the referrer index: replaces the previous version's references with those of the delivered one.
+    fn update_referrers(&mut self, key: &ObjectKey, old: Option<&[ObjectKey]>, new: Option<&[ObjectKey]>) {
+        for target in old.into_iter().flatten() {
+            if let Some(referrers) = self.referrers.get_mut(target) {
+                referrers.remove(key);
+                if referrers.is_empty() {
+                    self.referrers.remove(target);
+                }
+            }
+        }
+        for target in new.into_iter().flatten().filter(|target| is_traffic_critical(target.kind)) {
+            self.referrers.entry(target.clone()).or_default().insert(key.clone());
+        }
+    }
+
+    fn observe(&mut self, key: &ObjectKey, held: Option<ObservedObject>) {
+        if key.kind.is_policy() || key.kind == Kind::EnvoyProxy {
+            self.report_ancestors(key, held.as_ref());
+        }
+        if writes_status_of(key.kind) {
+            self.batch.seen.push(Observation { key: key.clone(), held });
+        }
+    }
+
+    /// Reports the ancestor entries in a status. A policy's list may have no room for ours, and in an EnvoyProxy's
+    /// list we have to remove the entries of deleted objects.
+    fn report_ancestors(&mut self, policy: &ObjectKey, held: Option<&ObservedObject>) {
+        let status = held.map(ObservedObject::status).unwrap_or_default();
+        let entries = AncestorEntry::read(&status, &policy.namespace);
+        self.batch.changes.push(if entries.is_empty() {
+            Change::Retract(ReportKey::Ancestors(policy.clone()))
+        } else {
+            Change::Report(Report::Ancestors(policy.clone(), entries))
+        });
+    }
+
+    fn count_endpoints(&mut self, service: Option<&ObjectKey>, is_added: bool) {
+        let Some(service) = service else { return };
+        let count = self.endpoints.entry(service.clone()).or_default();
+        *count = if is_added { *count + 1 } else { count.saturating_sub(1) };
+        if *count == 0 {
+            self.endpoints.remove(service);
+        }
+    }
+}
+
+/// Whether traffic fails when an object of this kind is missing.
+const fn is_traffic_critical(kind: Kind) -> bool {
+    matches!(kind, Kind::Service | Kind::Backend | Kind::EnvoyProxy | Kind::Secret | Kind::ConfigMap)
+}
+
+/// The Service of an EndpointSlice.
+fn service_of(key: &ObjectKey, admission: &Admission) -> Option<ObjectKey> {
+    let Admission::Admitted(Object::EndpointSlice(slice)) = admission else { return None };
+    let name = slice.metadata.labels.as_ref()?.get(SERVICE_NAME)?;
+    Some(ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
+}

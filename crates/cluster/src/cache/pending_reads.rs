@@ -1,0 +1,178 @@
+//! Pending reads, and the objects that wait for them.
+
+use super::{Command, SyncStage, WatchCache};
+use crate::batch::ProblemSubject;
+use crate::kinds::{WatchScope, watch_scope};
+use crate::message::ReadError;
+use crate::reads::Dependency;
+use portcullis_api::{Kind, ObjectKey};
+use tokio::time::Instant;
+
+/// A dependency that is being read, or that is itself deferred.
+#[derive(Debug)]
+pub(super) struct PendingRead {
+    /// When the read began. Later waiters need the next read, because this one's result may be too old for them.
+    since: Instant,
+    /// The ID of the read in flight.
+    task_id: Option<u64>,
+    /// Whether the object changed since the read began, in which case a "not found" may be stale.
+    is_outdated: bool,
+    waiters: Vec<ObjectKey>,
+    next_waiters: Vec<ObjectKey>,
+}
+
+impl PendingRead {
+    fn new(since: Instant) -> Self {
+        Self { since, task_id: None, is_outdated: false, waiters: Vec::new(), next_waiters: Vec::new() }
+    }
+}
+
+impl WatchCache {
+    /// Starts a read, unless the same one is in flight.
+    pub(super) fn read(&mut self, dependency: Dependency) {
+        let Some(version) = self.watched_kind(dependency.kind()).map(|watched| watched.version) else {
+            return;
+        };
+        let (task_id, now) = (self.next_task_id(), self.now);
+        let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(now));
+        if pending.task_id.is_none() {
+            pending.task_id = Some(task_id);
+            pending.since = now;
+            self.commands.push(Command::Read { dependency, version, task_id });
+        }
+    }
+
+    /// Makes an object wait for a read that begins no earlier than now.
+    pub(super) fn wait_for(&mut self, dependency: &Dependency, key: &ObjectKey) {
+        let is_initial_sync = self.stage == SyncStage::Reading; // any read since the lists began is recent enough
+        if let Some(pending) = self.pending.get_mut(dependency) {
+            if is_initial_sync || pending.task_id.is_none() || pending.since == self.now {
+                pending.waiters.push(key.clone());
+            } else {
+                pending.next_waiters.push(key.clone());
+            }
+            return;
+        }
+        match dependency {
+            Dependency::Object(target) if self.deferred.contains_key(target) => {
+                let pending = PendingRead { waiters: vec![key.clone()], ..PendingRead::new(self.now) };
+                self.pending.insert(dependency.clone(), pending);
+            }
+            _ => {
+                self.read(dependency.clone());
+                if let Some(pending) = self.pending.get_mut(dependency) {
+                    pending.waiters.push(key.clone());
+                }
+            }
+        }
+    }
+
+    /// Removes a waiter, and cancels the read if nothing else needs it.
+    pub(super) fn remove_waiter(&mut self, dependency: &Dependency, key: &ObjectKey) {
+        let Some(pending) = self.pending.get_mut(dependency) else { return };
+        pending.waiters.retain(|waiter| waiter != key);
+        pending.next_waiters.retain(|waiter| waiter != key);
+        if pending.waiters.is_empty() && pending.next_waiters.is_empty() && !self.is_referenced(dependency) {
+            self.cancel_read(dependency);
+        }
+    }
+
+    /// Releases the waiters of an object that was delivered.
+    pub(super) fn on_delivered(&mut self, key: &ObjectKey) {
+        self.cancel_read(&Dependency::Object(key.clone()));
+    }
+
+    /// Releases the waiters of a deferred object that was deleted.
+    pub(super) fn on_forgotten(&mut self, key: &ObjectKey) {
+        let dependency = Dependency::Object(key.clone());
+        if self.pending.get(&dependency).is_some_and(|pending| pending.task_id.is_none()) {
+            self.cancel_read(&dependency);
+        }
+    }
+
+    /// Cancels a read and releases its waiters.
+    pub(super) fn cancel_read(&mut self, dependency: &Dependency) {
+        let Some(pending) = self.pending.remove(dependency) else { return };
+        self.commands.push(Command::CancelRead(dependency.clone()));
+        self.release(dependency, pending.waiters);
+        self.release(dependency, pending.next_waiters);
+    }
+
+    /// Cancels the reads of a kind that is no longer served.
+    pub(super) fn cancel_reads(&mut self, kind: Kind) {
+        let of_kind = self.pending.keys().filter(|dependency| dependency.kind() == kind);
+        for dependency in of_kind.cloned().collect::<Vec<_>>() {
+            self.cancel_read(&dependency);
+        }
+    }
+
+    /// Completes a read whose results have been processed.
+    pub(super) fn read_completed(&mut self, dependency: &Dependency, task_id: u64) {
+        if let Dependency::Object(key) = dependency {
+            self.set_problem(ProblemSubject::Object(key.clone()), None);
+            self.read_if_older(key);
+        }
+        let Some(pending) =
+            self.pending.get_mut(dependency).filter(|pending| pending.task_id == Some(task_id))
+        else {
+            return;
+        };
+        pending.task_id = None;
+        let is_outdated = std::mem::take(&mut pending.is_outdated);
+        let next = std::mem::take(&mut pending.next_waiters);
+        let is_deferred = matches!(dependency, Dependency::Object(key) if self.deferred.contains_key(key));
+        if is_deferred || is_outdated {
+            pending.waiters.extend(next);
+            if !is_deferred {
+                self.read(dependency.clone());
+            }
+            return;
+        }
+        let done = std::mem::replace(&mut pending.waiters, next);
+        if pending.waiters.is_empty() {
+            self.pending.remove(dependency);
+            self.commands.push(Command::CancelRead(dependency.clone()));
+        } else {
+            self.read(dependency.clone());
+        }
+        self.await_deferred_policies(dependency, &done);
+        self.release(dependency, done);
+    }
+
+    /// Marks the read in flight as outdated. Returns whether there is one.
+    pub(super) fn mark_outdated(&mut self, dependency: &Dependency) -> bool {
+        let pending = self.pending.get_mut(dependency).filter(|pending| pending.task_id.is_some());
+        pending.map(|pending| pending.is_outdated = true).is_some()
+    }
+
+    /// Handles a failed read, which will be retried. If access was denied, its waiters are released.
+    pub(super) fn read_failed(&mut self, dependency: &Dependency, task_id: u64, failure: ReadError) {
+        let Some(pending) =
+            self.pending.get_mut(dependency).filter(|pending| pending.task_id == Some(task_id))
+        else {
+            return;
+        };
+        if !failure.is_denied() {
+            return;
+        }
+        let mut waiters = std::mem::take(&mut pending.waiters);
+        waiters.append(&mut pending.next_waiters);
+        let subject = match dependency {
+            Dependency::Object(key) => ProblemSubject::Object(key.clone()),
+            Dependency::EndpointsOf(_) | Dependency::InNamespace(..) => {
+                ProblemSubject::Kind(dependency.kind())
+            }
+        };
+        self.set_problem(subject, Some(failure.message));
+        self.release(dependency, waiters);
+        if !self.is_referenced(dependency) {
+            self.cancel_read(dependency);
+        }
+    }
+
+    /// Whether this is a referenced Secret or ConfigMap, which is read even when nothing waits for it.
+    fn is_referenced(&self, dependency: &Dependency) -> bool {
+        matches!(dependency, Dependency::Object(key)
+            if watch_scope(key.kind) == WatchScope::Referenced && self.referenced.contains_key(key))
+    }
+}

@@ -1,0 +1,89 @@
+//! [`ReceivedObject`]: an object from the API server, after admission.
+
+use crate::PackedJson;
+use crate::batch::ObservedObject;
+use crate::kinds::is_deferrable;
+use crate::raw::RawObject;
+use crate::resource_version::ResourceVersion;
+use portcullis_api::{Kind, Object, ObjectKey, admit};
+use portcullis_store::{Refusal, each_target};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The result of admission.
+#[derive(Debug)]
+pub(super) enum Admission {
+    Admitted(Object),
+    /// Invalid, because it was stored under an older or less strict CRD.
+    Rejected(Arc<Refusal>),
+}
+
+/// An object from the API server, after admission.
+#[derive(Debug)]
+pub(super) struct ReceivedObject {
+    pub(super) key: ObjectKey,
+    pub(super) resource_version: ResourceVersion,
+    pub(super) fingerprint: u64,
+    /// Its live state, for kinds whose status we write.
+    pub(super) held: ObservedObject,
+    pub(super) admission: Admission,
+    /// Its explicit and implicit references, sorted and deduplicated.
+    pub(super) targets: Arc<[ObjectKey]>,
+}
+
+impl ReceivedObject {
+    /// Runs admission with the same defaults and rules as for files.
+    pub(super) fn admit(key: ObjectKey, version: &'static str, raw: RawObject) -> Self {
+        let resource_version = ResourceVersion::new(raw.resource_version());
+        let held = held(version, &raw);
+        let fingerprint = raw.fingerprint;
+        let admission = admission(&key, version, raw.written);
+        let targets = match &admission {
+            // A policy that blocks its targets does not wait for them: they must not be served first.
+            Admission::Admitted(_) if key.kind.is_envoy_gateway_policy() => Arc::default(),
+            Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
+            _ => Arc::default(),
+        };
+        Self { key, resource_version, fingerprint, held, admission, targets }
+    }
+}
+
+/// The live state of an object.
+pub(super) fn held(version: &'static str, raw: &RawObject) -> ObservedObject {
+    ObservedObject {
+        version,
+        uid: raw.uid().into(),
+        resource_version: raw.resource_version().into(),
+        generation: raw.generation(),
+        status: raw.status.as_ref().map(PackedJson::new),
+    }
+}
+
+fn admission(key: &ObjectKey, version: &str, mut written: Value) -> Admission {
+    if let Some(fields) = written.as_object_mut() {
+        // List items may omit these fields.
+        fields.insert("apiVersion".to_owned(), key.kind.api_version_of(version).into());
+        fields.insert("kind".to_owned(), key.kind.as_str().into());
+    }
+    let copy = if is_deferrable(key.kind) { written.clone() } else { Value::Null };
+    let admitted = admit(written);
+    match admitted.object {
+        Some(object) if object.key() == *key => Admission::Admitted(object),
+        _ => Admission::Rejected(Arc::new(Refusal { diagnostics: admitted.diagnostics, written: copy })),
+    }
+}
+
+fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
+    let mut targets = Vec::new();
+    each_target(object, &mut |target| targets.push(target));
+    if let Object::Gateway(gateway) = object {
+        targets.push(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
+    }
+    if key.kind.is_route() || key.kind == Kind::ListenerSet {
+        // Listeners also select what may attach by the labels of its namespace.
+        targets.push(ObjectKey::new(Kind::Namespace, "", Arc::clone(&key.namespace)));
+    }
+    targets.sort();
+    targets.dedup();
+    targets.into()
+}

@@ -1,0 +1,75 @@
+//! Secrets and ConfigMaps: only referenced ones are read and kept.
+
+use super::WatchCache;
+use crate::batch::ProblemSubject;
+use crate::kinds::{WatchScope, watch_scope};
+use crate::reads::Dependency;
+use crate::resource_version::ResourceVersion;
+use portcullis_api::ObjectKey;
+
+/// A Secret or ConfigMap that some object refers to.
+#[derive(Debug, Default)]
+pub(super) struct ReferencedObject {
+    /// The number of object versions that refer to it, including deferred ones.
+    referrers: usize,
+    /// The newest version seen by the metadata watch.
+    newest: Option<ResourceVersion>,
+}
+
+fn referenced(targets: &[ObjectKey]) -> impl Iterator<Item = &ObjectKey> {
+    targets.iter().filter(|target| watch_scope(target.kind) == WatchScope::Referenced)
+}
+
+impl WatchCache {
+    /// Counts a new reference to each target, and reads those referenced for the first time.
+    pub(super) fn add_references(&mut self, targets: &[ObjectKey]) {
+        for target in referenced(targets) {
+            let content = self.referenced.entry(target.clone()).or_default();
+            content.referrers += 1;
+            if content.referrers == 1 {
+                self.read(Dependency::Object(target.clone()));
+            }
+        }
+    }
+
+    /// Drops a reference to each target, and forgets those that are no longer referenced.
+    pub(super) fn drop_references(&mut self, targets: Option<&[ObjectKey]>) {
+        for target in referenced(targets.unwrap_or_default()) {
+            let Some(content) = self.referenced.get_mut(target) else { continue };
+            content.referrers -= 1;
+            if content.referrers == 0 {
+                self.referenced.remove(target);
+                self.cancel_read(&Dependency::Object(target.clone()));
+                self.set_problem(ProblemSubject::Object(target.clone()), None);
+                self.forget(target);
+            }
+        }
+    }
+
+    /// Handles a version seen by the metadata watch.
+    pub(super) fn handle_metadata(&mut self, key: &ObjectKey, resource_version: &str) {
+        let Some(content) = self.referenced.get_mut(key) else { return };
+        let resource_version = ResourceVersion::new(resource_version);
+        if content.newest.as_ref().is_none_or(|newest| resource_version.is_newer_than(newest)) {
+            content.newest = Some(resource_version);
+        }
+        self.mark_listed(key);
+        if !self.mark_outdated(&Dependency::Object(key.clone())) && self.is_older(key) {
+            self.read(Dependency::Object(key.clone()));
+        }
+    }
+
+    /// Reads a delivered object again if the watch has seen a newer version.
+    pub(super) fn read_if_older(&mut self, key: &ObjectKey) {
+        let dependency = Dependency::Object(key.clone());
+        if self.delivered.contains_key(key) && self.is_older(key) && !self.pending.contains_key(&dependency) {
+            self.read(dependency);
+        }
+    }
+
+    fn is_older(&self, key: &ObjectKey) -> bool {
+        let newest = self.referenced.get(key).and_then(|content| content.newest.as_ref());
+        let known = self.delivered.get(key).map(|known| &known.resource_version);
+        newest.is_some_and(|newest| known.is_none_or(|known| newest.is_newer_than(known)))
+    }
+}

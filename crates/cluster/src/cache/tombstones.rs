@@ -1,0 +1,172 @@
+//! [`Tombstones`]: remembers deletions for as long as a stale read may still arrive.
+
+use crate::limits::TOMBSTONE_TTL;
+use crate::resource_version::ResourceVersion;
+use portcullis_api::ObjectKey;
+use std::collections::{HashMap, VecDeque};
+use tokio::time::Instant;
+
+/// Recently deleted objects.
+///
+/// A read may complete just before an object is deleted, and be processed after the watch has reported the
+/// deletion. Its result must then be ignored.
+#[derive(Debug, Default)]
+pub(super) struct Tombstones {
+    /// Each object's version at deletion, and when its tombstone expires.
+    entries: HashMap<ObjectKey, (ResourceVersion, Instant)>,
+    /// In order of deletion.
+    order: VecDeque<(Instant, ObjectKey)>,
+}
+
+impl Tombstones {
+    /// Records a deletion and drops expired tombstones.
+    pub(super) fn insert(&mut self, key: ObjectKey, resource_version: ResourceVersion, now: Instant) {
+        while let Some((_, old)) = self.order.pop_front_if(|(until, _)| *until <= now) {
+            // An object deleted twice keeps the tombstone of its second deletion.
+            if self.entries.get(&old).is_some_and(|(_, until)| *until <= now) {
+                self.entries.remove(&old);
+            }
+        }
+        let until = now + TOMBSTONE_TTL;
+        self.order.push_back((until, key.clone()));
+        self.entries.insert(key, (resource_version, until));
+    }
+
+    /// Whether this version predates the object's deletion.
+    pub(super) fn predates_deletion(&self, key: &ObjectKey, resource_version: &ResourceVersion) -> bool {
+        self.entries.get(key).is_some_and(|(end, _)| !resource_version.is_newer_than(end))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cache::{Command, WatchCache};
+    use crate::message::{BundleVersions, Event, FeedMessage, ServedKinds};
+    use crate::raw::RawObject;
+    use crate::reads::Dependency;
+    use portcullis_api::Kind;
+    use portcullis_store::Change;
+    use serde_json::{Value, json};
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    fn key(name: &str) -> ObjectKey {
+        ObjectKey::new(Kind::HttpRoute, "default", name)
+    }
+
+    #[test]
+    fn a_deletion_is_remembered_until_its_tombstone_expires() {
+        let mut gone = Tombstones::default();
+        let start = Instant::now();
+        gone.insert(key("a"), ResourceVersion::new("5"), start);
+        for (version, predates_deletion) in [("4", true), ("5", true), ("6", false)] {
+            assert_eq!(
+                gone.predates_deletion(&key("a"), &ResourceVersion::new(version)),
+                predates_deletion,
+                "{version}"
+            );
+        }
+        assert!(!gone.predates_deletion(&key("b"), &ResourceVersion::new("1")));
+        gone.insert(key("a"), ResourceVersion::new("9"), start + Duration::from_secs(1));
+        gone.insert(key("b"), ResourceVersion::new("9"), start + TOMBSTONE_TTL);
+        assert!(
+            gone.predates_deletion(&key("a"), &ResourceVersion::new("8")),
+            "the second deletion is recent"
+        );
+        gone.insert(key("b"), ResourceVersion::new("10"), start + TOMBSTONE_TTL * 2);
+        assert!(!gone.predates_deletion(&key("a"), &ResourceVersion::new("8")));
+        assert_eq!((gone.entries.len(), gone.order.len()), (1, 1));
+    }
+
+    fn raw(object: Value) -> RawObject {
+        serde_json::from_value(object).expect("it is an object")
+    }
+
+    fn route(version: &str) -> RawObject {
+        raw(json!({
+            "metadata": {"name": "shop", "namespace": "default", "resourceVersion": version, "uid": "u", "generation": 1},
+            "spec": {"rules": [{"backendRefs": [{"name": "shop", "port": 80}]}]},
+        }))
+    }
+
+    fn service(version: &str) -> RawObject {
+        raw(json!({
+            "metadata": {"name": "shop", "namespace": "default", "resourceVersion": version, "uid": "v"},
+            "spec": {"ports": [{"port": 80}]},
+        }))
+    }
+
+    /// A cache with a route and its Service, and the task IDs of the watches.
+    fn cache(now: Instant) -> (WatchCache, BTreeMap<Kind, u64>) {
+        let mut cache = WatchCache::new(now);
+        let kinds = [Kind::HttpRoute, Kind::Service, Kind::EndpointSlice, Kind::Namespace];
+        let served = ServedKinds::from(kinds.map(|kind| (kind, "v1")));
+        cache.process(now, [FeedMessage::Served(served), FeedMessage::Definitions(BundleVersions::new())]);
+        let watch = |command| match command {
+            Command::Watch { kind, task_id, .. } => Some((kind, task_id)),
+            _ => None,
+        };
+        let last_task_id: BTreeMap<Kind, u64> = cache.commands().into_iter().filter_map(watch).collect();
+        for (kind, task_id) in &last_task_id {
+            let there = match kind {
+                Kind::HttpRoute => Some(route("1")),
+                Kind::Service => Some(service("2")),
+                _ => None,
+            };
+            let listed = there.map(Event::Listed);
+            for event in [Event::Listing].into_iter().chain(listed).chain([Event::Complete]) {
+                cache.process(now, [FeedMessage::Watch { kind: *kind, task_id: *task_id, event }]);
+            }
+        }
+        for command in cache.commands() {
+            if let Command::Read { dependency, task_id, .. } = command {
+                cache.process(now, [FeedMessage::Read { dependency, task_id, found: Vec::new() }]);
+            }
+        }
+        (cache, last_task_id)
+    }
+
+    /// Deleting the Service triggers a read of the route. The route is deleted before that read's result is
+    /// processed.
+    #[test]
+    fn a_stale_read_does_not_resurrect_a_deleted_object() {
+        let now = Instant::now();
+        let (mut cache, last_task_id) = cache(now);
+        assert!(cache.delivered.contains_key(&key("shop")));
+        assert!(cache.take_batch().is_some_and(|batch| batch.synced));
+        cache.commands();
+        let gone = |kind, object| FeedMessage::Watch {
+            kind,
+            task_id: last_task_id[&kind],
+            event: Event::Deleted(object),
+        };
+        cache.process(now, [gone(Kind::Service, service("3"))]);
+        let read = cache.commands().into_iter().find_map(|command| match command {
+            Command::Read { dependency: dependency @ Dependency::Object(_), task_id, .. } => {
+                Some((dependency, task_id))
+            }
+            _ => None,
+        });
+        let (dependency, task_id) = read.expect("the route is read again");
+        assert_eq!(dependency, Dependency::Object(key("shop")));
+        cache.process(now, [gone(Kind::HttpRoute, route("4"))]);
+        cache.process(now, [FeedMessage::Read { dependency, task_id, found: vec![route("1")] }]);
+        assert!(!cache.delivered.contains_key(&key("shop")) && !cache.deferred.contains_key(&key("shop")));
+        let removed = |change: &Change| match change {
+            Change::Remove(key) => key.to_string(),
+            other => panic!("{other:?}"),
+        };
+        let changes = cache.take_batch().expect("a batch").changes;
+        let changes: Vec<String> = changes.iter().map(removed).collect();
+        assert_eq!(changes, ["HTTPRoute/default/shop", "Service/default/shop"]);
+
+        let back = FeedMessage::Watch {
+            kind: Kind::HttpRoute,
+            task_id: last_task_id[&Kind::HttpRoute],
+            event: Event::Applied(route("5")),
+        };
+        cache.process(now + Duration::from_secs(1), [back]);
+        assert!(cache.deferred.contains_key(&key("shop")), "a recreated object is accepted");
+    }
+}

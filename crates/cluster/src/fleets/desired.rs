@@ -1,0 +1,150 @@
+//! Computes which fleets should exist, and the desired state of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::Arc;
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::gateway::{Gateway, GatewayAddress};
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_fleet::cluster::{Fleet, Port, Supply, objects};
+use portcullis_store::{Bucket, Store};
+
+use super::DesiredFleet;
+use crate::addresses::is_ours;
+
+/// The merged result of the EnvoyProxies that apply to a Gateway.
+#[derive(Clone, Debug, PartialEq)]
+pub enum EffectiveEnvoyProxy {
+    /// The effective settings, if there are any.
+    By(Option<Arc<EnvoyProxySpec>>),
+    /// The EnvoyProxies are unusable for this reason. The running fleet is left as it is.
+    Unusable(Arc<str>),
+}
+
+/// The inputs from which the desired fleets are computed.
+#[expect(missing_debug_implementations, reason = "it holds functions")]
+pub struct FleetInputs<'a> {
+    /// The store, fully synced.
+    pub store: &'a Store,
+    /// The `controllerName`s of our classes.
+    pub controllers: &'a [Arc<str>],
+    /// Whether a ListenerSet is accepted. Only the ports of accepted ones are opened.
+    pub accepted: &'a dyn Fn(&ObjectKey) -> bool,
+    /// Returns the owner of a Gateway's fleet (the Gateway, or its class if that merges Gateways) and its settings.
+    pub governed: &'a dyn Fn(&ObjectKey) -> Option<(ObjectKey, EffectiveEnvoyProxy)>,
+    /// The namespace for fleets owned by a GatewayClass: the controller's own.
+    pub namespace: &'a str,
+}
+
+impl FleetInputs<'_> {
+    /// The desired state of each fleet. `pod_inputs` provides what its pods need from the controller.
+    pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> Supply) -> BTreeMap<ObjectKey, DesiredFleet> {
+        let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
+        let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
+        for object in self.store.list(Kind::Gateway) {
+            let Object::Gateway(gateway) = object else { continue };
+            if !is_ours(self.store, gateway, self.controllers) {
+                continue;
+            }
+            let Some((owner, governed)) = (self.governed)(&object.key()) else { continue };
+            let Some(uid) = self.uid(&owner) else { continue };
+            match governed {
+                EffectiveEnvoyProxy::Unusable(why) => {
+                    // It is also unknown whether the class merges its Gateways, so its fleet is kept too.
+                    let class =
+                        ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
+                    let class = self.uid(&class).map(|uid| (class, uid));
+                    for (owner, uid) in class.into_iter().chain([(owner, uid)]) {
+                        unchanged.insert(owner, DesiredFleet::Stay { uid, why: Arc::clone(&why) });
+                    }
+                }
+                EffectiveEnvoyProxy::By(settings) => {
+                    let fleet = fleets
+                        .entry(owner.clone())
+                        .or_insert_with(|| self.fleet(owner, uid, gateway, settings));
+                    fleet.ports.extend(self.ports(&object.key(), gateway));
+                }
+            }
+        }
+        let computed = fleets.into_iter().map(|(owner, fleet)| {
+            let demand = demand(&fleet, &pod_inputs(&fleet));
+            (owner, demand)
+        });
+        let mut desired: BTreeMap<ObjectKey, DesiredFleet> = computed.collect();
+        for (owner, stay) in unchanged {
+            desired.entry(owner).or_insert(stay);
+        }
+        desired
+    }
+
+    fn fleet(
+        &self,
+        owner: ObjectKey,
+        uid: Arc<str>,
+        gateway: &Gateway,
+        settings: Option<Arc<EnvoyProxySpec>>,
+    ) -> Fleet {
+        let is_merged = owner.kind == Kind::GatewayClass;
+        // One Gateway's `infrastructure` must not apply to a fleet that several share.
+        let infrastructure = gateway.spec.infrastructure.as_ref().filter(|_| !is_merged);
+        let addresses = gateway.spec.addresses.iter().filter(|_| !is_merged).filter_map(GatewayAddress::ip);
+        Fleet {
+            uid,
+            class: gateway.spec.gateway_class_name.shared(),
+            namespace: if is_merged { self.namespace.into() } else { Arc::clone(&owner.namespace) },
+            labels: infrastructure
+                .map(|infrastructure| to_strings(&infrastructure.labels))
+                .unwrap_or_default(),
+            annotations: infrastructure
+                .map(|infrastructure| to_strings(&infrastructure.annotations))
+                .unwrap_or_default(),
+            addresses: addresses.collect(),
+            ports: BTreeSet::new(),
+            settings,
+            owner,
+        }
+    }
+
+    fn uid(&self, owner: &ObjectKey) -> Option<Arc<str>> {
+        self.store.get(owner)?.metadata().uid.as_deref().map(Arc::from)
+    }
+
+    /// The ports that a Gateway and its ListenerSets listen on.
+    fn ports(&self, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
+        declared_ports(self.store, key, gateway, self.accepted)
+    }
+}
+
+/// The ports that a Gateway and its accepted ListenerSets listen on.
+pub(crate) fn declared_ports(
+    store: &Store,
+    key: &ObjectKey,
+    gateway: &Gateway,
+    accepted: &dyn Fn(&ObjectKey) -> bool,
+) -> BTreeSet<Port> {
+    let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
+    for set in store.bucket(&Bucket::attached(Kind::ListenerSet, key.clone())) {
+        if let Object::ListenerSet(listeners) = set
+            && accepted(&set.key())
+        {
+            ports.extend(listeners.spec.listeners.iter().flat_map(Port::of));
+        }
+    }
+    ports
+}
+
+fn demand(fleet: &Fleet, pod_inputs: &Supply) -> DesiredFleet {
+    let uid = Arc::clone(&fleet.uid);
+    match objects(fleet, pod_inputs) {
+        Ok(manifests) => DesiredFleet::Objects { uid, manifests: manifests.into() },
+        Err(problems) => {
+            let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();
+            DesiredFleet::Stay { uid, why: format!("EnvoyProxy: {}", messages.join("; ")).into() }
+        }
+    }
+}
+
+fn to_strings<K: Display, V: Display>(map: &BTreeMap<K, V>) -> BTreeMap<String, String> {
+    map.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+}

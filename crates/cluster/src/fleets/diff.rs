@@ -1,0 +1,127 @@
+//! Computes the actions that give a fleet exactly its desired objects.
+
+use std::collections::BTreeSet;
+
+use portcullis_fleet::cluster::{MANAGED_BY, Manifest};
+use serde_json::Value;
+
+use super::DesiredFleet;
+use super::observed::{ObjectId, ObservedState};
+use crate::applied::{covers, hash, insert};
+use crate::raw::RawObject;
+
+/// Holds a hash of the applied body, so that a removed field is detected.
+const APPLIED: &str = "portcullis.dev/fleet-applied";
+/// Holds the `controllerName` that created the object.
+const CONTROLLER: &str = "portcullis.dev/controller";
+
+/// A write to one object.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Action {
+    /// We own no object with this name.
+    Create { id: ObjectId, body: Value, may_be_foreign: bool },
+    /// The object belongs to the fleet but differs. The body includes its uid.
+    Update { id: ObjectId, body: Value },
+    /// The object belongs to the fleet but is no longer desired.
+    Delete { id: ObjectId, uid: String },
+}
+
+impl Action {
+    pub(super) fn id(&self) -> &ObjectId {
+        match self {
+            Self::Create { id, .. } | Self::Update { id, .. } | Self::Delete { id, .. } => id,
+        }
+    }
+}
+
+/// The actions that a fleet needs, in order.
+pub(super) fn actions(observed: &ObservedState, controller: &str, demand: &DesiredFleet) -> Vec<Action> {
+    let DesiredFleet::Objects { uid, manifests } = demand else { return Vec::new() };
+    let mut actions = Vec::new();
+    let mut wanted = BTreeSet::new();
+    for manifest in manifests.iter() {
+        let id = id(manifest);
+        actions.extend(apply(observed.get(&id), controller, uid, &id, manifest));
+        wanted.insert(id);
+    }
+    let stale = observed
+        .objects()
+        .filter(|(id, object)| !wanted.contains(*id) && is_created_for(object, controller, uid));
+    actions.extend(stale.map(|(id, object)| Action::Delete { id: id.clone(), uid: object.uid().to_owned() }));
+    actions
+}
+
+/// Deletions of objects that this controller created for an owner not in `owners`, each with its owner's uid.
+pub(super) fn orphaned(
+    observed: &ObservedState,
+    controller: &str,
+    owners: &BTreeSet<&str>,
+) -> Vec<(String, Action)> {
+    let ours = observed.objects().filter(|(_, object)| is_created_by(object, controller));
+    let stale = ours.filter_map(|(id, object)| {
+        let owner = owner(object).filter(|owner| !owners.contains(owner))?.to_owned();
+        Some((owner, Action::Delete { id: id.clone(), uid: object.uid().to_owned() }))
+    });
+    stale.collect()
+}
+
+pub(super) fn id(manifest: &Manifest) -> ObjectId {
+    let namespace = manifest.body.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
+    ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }
+}
+
+fn apply(
+    observed: Option<&RawObject>,
+    controller: &str,
+    uid: &str,
+    id: &ObjectId,
+    manifest: &Manifest,
+) -> Option<Action> {
+    let mut body = manifest.body.clone();
+    if let Some(annotations) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
+        annotations.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
+    }
+    insert(&mut body, "/metadata/annotations", CONTROLLER, controller.to_owned());
+    let applied = hash(&body);
+    insert(&mut body, "/metadata/annotations", APPLIED, applied);
+    match observed {
+        Some(object) if owner(object) == Some(uid) && is_managed(object) => {
+            if covers(&object.written, &body) {
+                return None;
+            }
+            insert(&mut body, "/metadata", "uid", object.uid().to_owned());
+            Some(Action::Update { id: id.clone(), body })
+        }
+        _ => Some(Action::Create { id: id.clone(), body, may_be_foreign: manifest.may_be_foreign }),
+    }
+}
+
+/// Whether this controller created the object for the owner with this uid.
+fn is_created_for(object: &RawObject, controller: &str, uid: &str) -> bool {
+    is_created_by(object, controller) && owner(object) == Some(uid)
+}
+
+fn is_created_by(object: &RawObject, controller: &str) -> bool {
+    let annotation = |name| annotation(object, name);
+    is_managed(object) && annotation(CONTROLLER) == Some(controller) && annotation(APPLIED).is_some()
+}
+
+fn is_managed(object: &RawObject) -> bool {
+    let labels = object.written.pointer("/metadata/labels");
+    labels.and_then(|labels| labels.get(MANAGED_BY.0)).is_some_and(|by| by == MANAGED_BY.1)
+}
+
+fn annotation<'a>(object: &'a RawObject, name: &str) -> Option<&'a str> {
+    object.written.pointer("/metadata/annotations")?.get(name)?.as_str()
+}
+
+/// The uid of the Gateway or GatewayClass that controls an object.
+fn owner(object: &RawObject) -> Option<&str> {
+    let owners = object.written.pointer("/metadata/ownerReferences")?.as_array()?;
+    let is_fleet = |owner: &&Value| {
+        let kind = owner.get("kind").and_then(Value::as_str);
+        let controls = owner.get("controller").and_then(Value::as_bool) == Some(true);
+        controls && matches!(kind, Some("Gateway" | "GatewayClass"))
+    };
+    owners.iter().find(is_fleet)?.get("uid")?.as_str()
+}

@@ -1,0 +1,116 @@
+//! Runs a fleet's actions against the API server, with retries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::Client;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::Sender;
+use tokio::time::{sleep, timeout};
+
+use super::diff::Action;
+use super::observed::{ObjectId, path};
+use super::reconciler::Message;
+use crate::requests::{self, ApiError};
+use crate::write_tasks::CancellationToken;
+use crate::writer::{FIELD_MANAGER, retry};
+
+/// The request timeout. Admission webhooks may take up to 30 s (`timeoutSeconds`).
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
+/// The longest delay before a retry.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// State shared by all write tasks.
+#[derive(Clone)]
+pub(super) struct Executor {
+    pub(super) client: Client,
+    /// Limits concurrent requests.
+    pub(super) permits: Arc<Semaphore>,
+    pub(super) sender: Sender<Message>,
+}
+
+impl Executor {
+    /// Runs the actions in order, retrying each until it succeeds and reporting every failure.
+    pub(super) async fn execute(
+        self,
+        owner: Arc<str>,
+        actions: Vec<Action>,
+        mut cancellation: CancellationToken,
+    ) {
+        for action in &actions {
+            let mut delays = retry::delays();
+            loop {
+                let Some(outcome) = self.attempt(action, &mut cancellation).await else { return };
+                let Err(error) = outcome else { break };
+                let why: Arc<str> = message(action, &error).into();
+                tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {why}");
+                let _ = self.sender.send(Message::Failed(Arc::clone(&owner), why)).await;
+                cancellation.wait(sleep(delays.next().unwrap_or(MAX_BACKOFF))).await;
+            }
+        }
+        let _ = self.sender.send(Message::Done(owner)).await;
+    }
+
+    /// Returns `None` if the task is cancelled while it waits for a permit.
+    async fn attempt(
+        &self,
+        action: &Action,
+        cancellation: &mut CancellationToken,
+    ) -> Option<Result<(), ApiError>> {
+        let _permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
+        let asked = timeout(REQUEST_TIMEOUT, send(&self.client, action)).await;
+        Some(asked.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))))
+    }
+}
+
+async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
+    let path = path(action.id());
+    match action {
+        Action::Create { body, may_be_foreign, .. } => {
+            match requests::get::<Value>(client, &path).await {
+                Err(ApiError::NotFound) => {}
+                Err(error) => return Err(error),
+                Ok(_) if *may_be_foreign => return Ok(()),
+                // It is ours, and the watch has not delivered it yet.
+                Ok(observed) if is_ours(&observed, body) => return Ok(()),
+                Ok(_) => return Err(ApiError::Conflict),
+            }
+            // Not forced, so that the fields of a concurrently created object are not taken over.
+            requests::apply(client, &format!("{path}?fieldManager={FIELD_MANAGER}"), body).await
+        }
+        Action::Update { body, .. } => {
+            let path = format!("{path}?fieldManager={FIELD_MANAGER}&force=true");
+            match requests::apply(client, &path, body).await {
+                // The object was replaced or deleted; the watch will report it.
+                Err(ApiError::Conflict | ApiError::NotFound) => Ok(()),
+                other => other,
+            }
+        }
+        Action::Delete { uid, .. } => match requests::delete(client, &path, uid).await {
+            Err(ApiError::NotFound | ApiError::Conflict) => Ok(()),
+            other => other,
+        },
+    }
+}
+
+fn is_ours(observed: &Value, body: &Value) -> bool {
+    let owner = |object: &Value| object.pointer("/metadata/ownerReferences/0/uid").cloned();
+    let managed = |object: &Value| {
+        let label = |name| object.pointer("/metadata/labels").and_then(|labels| labels.get(name)).cloned();
+        label(portcullis_fleet::cluster::FLEET)
+    };
+    owner(observed).is_some() && owner(observed) == owner(body) && managed(observed) == managed(body)
+}
+
+fn message(action: &Action, error: &ApiError) -> String {
+    let ObjectId { resource, namespace, name } = action.id();
+    let object = format!("{} {namespace}/{name}", resource.kind());
+    match (action, error) {
+        (Action::Create { .. }, ApiError::Conflict) => {
+            format!("{object} exists and was not created for this Gateway")
+        }
+        (Action::Delete { .. }, error) => format!("{object} cannot be deleted: {error}"),
+        (_, error) => format!("{object} cannot be written: {error}"),
+    }
+}

@@ -1,0 +1,208 @@
+//! The reconcile loop for fleets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::Client;
+use portcullis_api::ObjectKey;
+use portcullis_fleet::cluster::Resource;
+use serde_json::Value;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use super::diff::{Action, actions, orphaned};
+use super::executor::Executor;
+use super::observed::{ObservedState, WatchTarget, start_watch};
+use super::status::fleet_status;
+use super::{DesiredFleet, DesiredFleets, FleetStatus};
+use crate::limits::MESSAGE_QUEUE_CAPACITY;
+use crate::message::Event;
+use crate::write_tasks::WriteTasks;
+
+/// How long events are debounced, since a fleet's objects arrive one at a time.
+const DEBOUNCE: Duration = Duration::from_millis(20);
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENT_REQUESTS: usize = 8;
+
+/// A message to the reconciler.
+#[derive(Debug)]
+pub(super) enum Message {
+    /// A watch event.
+    Watch(WatchTarget, Event),
+    /// A write for this owner's fleet failed and will be retried.
+    Failed(Arc<str>, Arc<str>),
+    /// All actions for this owner's fleet succeeded.
+    Done(Arc<str>),
+}
+
+/// The actions started for an owner.
+struct StartedActions {
+    actions: Vec<Action>,
+    /// The fingerprints of the affected objects at that time. If one changes, the actions are started again.
+    fingerprints: Vec<Option<u64>>,
+}
+
+pub(super) struct Reconciler {
+    controller: Arc<str>,
+    leading: watch::Receiver<bool>,
+    desired: watch::Receiver<Option<Arc<DesiredFleets>>>,
+    status_sender: mpsc::UnboundedSender<FleetStatus>,
+    inbox: mpsc::Receiver<Message>,
+    executor: Executor,
+    observed: ObservedState,
+    /// Keyed by the owner's uid.
+    started: BTreeMap<Arc<str>, StartedActions>,
+    failures: BTreeMap<Arc<str>, Arc<str>>,
+    /// The last reported status of each fleet.
+    statuses: BTreeMap<ObjectKey, FleetStatus>,
+    tasks: WriteTasks<Arc<str>>,
+    watches: JoinSet<()>,
+    watches_nodes: bool,
+}
+
+impl Reconciler {
+    pub(super) fn new(
+        client: Client,
+        controller: Arc<str>,
+        leading: watch::Receiver<bool>,
+        desired: watch::Receiver<Option<Arc<DesiredFleets>>>,
+        status_sender: mpsc::UnboundedSender<FleetStatus>,
+    ) -> Reconciler {
+        let (sender, inbox) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
+        let executor =
+            Executor { client, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)), sender };
+        Reconciler {
+            controller,
+            leading,
+            desired,
+            status_sender,
+            inbox,
+            executor,
+            observed: ObservedState::default(),
+            started: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            statuses: BTreeMap::new(),
+            tasks: WriteTasks::new(),
+            watches: JoinSet::new(),
+            watches_nodes: false,
+        }
+    }
+
+    /// Runs until the `FleetWriter` or the leadership channel is dropped.
+    pub(super) async fn run(mut self) {
+        for resource in Resource::ALL {
+            self.start_watch(WatchTarget::Of(resource));
+        }
+        let mut due: Option<Instant> = None;
+        loop {
+            let debounce = async {
+                match due {
+                    Some(due) => sleep_until(due).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                () = debounce => {
+                    due = None;
+                    self.reconcile();
+                    continue;
+                }
+                changed = self.desired.changed() => if changed.is_err() { return },
+                changed = self.leading.changed() => if changed.is_err() { return },
+                Some(message) = self.inbox.recv() => self.handle(message),
+            }
+            due.get_or_insert_with(|| Instant::now() + DEBOUNCE);
+        }
+    }
+
+    fn start_watch(&mut self, target: WatchTarget) {
+        self.watches.spawn(start_watch(self.executor.client.clone(), target, self.executor.sender.clone()));
+    }
+
+    fn handle(&mut self, message: Message) {
+        match message {
+            Message::Watch(target, event) => self.observed.handle_event(target, event),
+            Message::Failed(owner, why) => drop(self.failures.insert(owner, why)),
+            Message::Done(owner) => drop(self.failures.remove(&owner)),
+        }
+    }
+
+    fn reconcile(&mut self) {
+        let Some(desired) = self.desired.borrow_and_update().clone() else { return };
+        if !self.observed.is_complete() {
+            return;
+        }
+        self.watch_nodes_if_needed(&desired);
+        if *self.leading.borrow_and_update() {
+            self.write(&desired);
+        } else {
+            self.tasks.abort();
+            self.started.clear();
+            self.failures.clear();
+        }
+        self.report_statuses(&desired);
+    }
+
+    /// Starts watching nodes the first time that their addresses are needed.
+    fn watch_nodes_if_needed(&mut self, desired: &DesiredFleets) {
+        let uses_node_ports = |demand: &DesiredFleet| match demand {
+            DesiredFleet::Objects { manifests, .. } => manifests.iter().any(|manifest| {
+                manifest.resource == Resource::Service
+                    && manifest.body.pointer("/spec/type").and_then(Value::as_str) == Some("NodePort")
+            }),
+            DesiredFleet::Stay { .. } => false,
+        };
+        if !self.watches_nodes && desired.values().any(uses_node_ports) {
+            self.watches_nodes = true;
+            self.start_watch(WatchTarget::Nodes);
+        }
+    }
+
+    fn write(&mut self, desired: &DesiredFleets) {
+        let mut due: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
+        for demand in desired.values() {
+            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = demand;
+            due.insert(Arc::clone(uid), actions(&self.observed, &self.controller, demand));
+        }
+        let owners: BTreeSet<&str> = due.keys().map(|owner| &**owner).collect();
+        for (owner, action) in orphaned(&self.observed, &self.controller, &owners) {
+            due.entry(owner.into()).or_default().push(action);
+        }
+        due.retain(|_, actions| !actions.is_empty());
+        self.started.retain(|owner, _| due.contains_key(owner));
+        self.tasks.retain(|owner| due.contains_key(owner));
+        for (owner, actions) in due {
+            let fingerprints = actions
+                .iter()
+                .map(|action| self.observed.get(action.id()).map(|observed| observed.fingerprint))
+                .collect();
+            let before = self.started.get(&owner);
+            if before.is_some_and(|before| before.actions == actions && before.fingerprints == fingerprints) {
+                continue;
+            }
+            self.tasks.begin(Arc::clone(&owner), |cancellation| {
+                self.executor.clone().execute(Arc::clone(&owner), actions.clone(), cancellation)
+            });
+            self.started.insert(owner, StartedActions { actions, fingerprints });
+        }
+        // Drop the errors of tasks that finished or were cancelled.
+        self.failures.retain(|owner, _| self.started.contains_key(owner));
+    }
+
+    fn report_statuses(&mut self, desired: &DesiredFleets) {
+        let now = desired.iter().map(|(fleet, demand)| {
+            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = demand;
+            (fleet.clone(), fleet_status(&self.observed, fleet, demand, self.failures.get(uid)))
+        });
+        let now: BTreeMap<ObjectKey, FleetStatus> = now.collect();
+        let nothing = |fleet: &ObjectKey| FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
+        let gone = self.statuses.keys().filter(|fleet| !now.contains_key(*fleet)).map(nothing);
+        let new = now.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
+        for status in gone.chain(new) {
+            let _ = self.status_sender.send(status);
+        }
+        self.statuses = now;
+    }
+}

@@ -1,0 +1,87 @@
+//! A fleet's addresses and readiness.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Service;
+use portcullis_api::ObjectKey;
+use portcullis_fleet::cluster::{Manifest, Resource};
+use portcullis_store::PublishedAddress;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::diff::id;
+use super::observed::ObservedState;
+use super::{DesiredFleet, FleetStatus};
+use crate::addresses::external_addresses;
+use crate::raw::RawObject;
+
+/// The maximum number of addresses in a Gateway's status (`GatewayStatus.addresses`).
+const MAX_ADDRESSES: usize = 16;
+
+/// Computes a fleet's status. `failure` is its latest write error, if any.
+pub(super) fn fleet_status(
+    observed: &ObservedState,
+    fleet: &ObjectKey,
+    demand: &DesiredFleet,
+    failure: Option<&Arc<str>>,
+) -> FleetStatus {
+    let none = FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
+    match demand {
+        DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..none },
+        DesiredFleet::Objects { manifests, .. } => {
+            let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
+            let addresses = service.and_then(|service| addresses(observed, service));
+            let awaits = failure.cloned().or_else(|| workload(observed, manifests));
+            FleetStatus { addresses, awaits, ..none }
+        }
+    }
+}
+
+fn addresses(observed: &ObservedState, service: &Manifest) -> Option<Arc<[PublishedAddress]>> {
+    let object = observed.get(&id(service))?;
+    let mut whole = object.written.clone();
+    if let (Value::Object(whole), Some(status)) = (&mut whole, &object.status) {
+        whole.insert("status".to_owned(), status.clone());
+    }
+    let service = Service::deserialize(&whole).ok()?;
+    let is_in_cluster = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
+    let mut addresses = external_addresses(&service, &observed.nodes());
+    if addresses.is_empty() && is_in_cluster {
+        let own = service.spec.and_then(|spec| spec.cluster_ips).unwrap_or_default();
+        addresses = own.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
+    }
+    addresses.truncate(MAX_ADDRESSES);
+    Some(addresses.into())
+}
+
+/// Why the workload has no ready pod, or `None` if it has one.
+fn workload(observed: &ObservedState, manifests: &[Manifest]) -> Option<Arc<str>> {
+    let is_workload =
+        |manifest: &&Manifest| matches!(manifest.resource, Resource::Deployment | Resource::DaemonSet);
+    let manifest = manifests.iter().find(is_workload)?;
+    let id = id(manifest);
+    let name = format!("{} {}/{}", id.resource.kind(), id.namespace, id.name);
+    let Some(object) = observed.get(&id) else { return Some(format!("{name} is being created").into()) };
+    let count = |field: &str| {
+        object.status.as_ref().and_then(|status| status.get(field)?.as_i64()).unwrap_or_default()
+    };
+    let ready =
+        if id.resource == Resource::DaemonSet { count("numberReady") } else { count("readyReplicas") };
+    if ready > 0 {
+        return None;
+    }
+    let message = failure_messages(object);
+    let message = if message.is_empty() { String::new() } else { format!(": {}", message.join("; ")) };
+    Some(format!("no pod of {name} is ready{message}").into())
+}
+
+/// A Deployment's messages about pods that cannot be created or exceed the progress deadline.
+fn failure_messages(object: &RawObject) -> Vec<String> {
+    let conditions = object.status.as_ref().and_then(|status| status.get("conditions")?.as_array());
+    let is_failure = |condition: &&Value| {
+        let text = |field: &str| condition.get(field).and_then(Value::as_str).unwrap_or_default();
+        matches!((text("type"), text("status")), ("ReplicaFailure", "True") | ("Progressing", "False"))
+    };
+    let messages = conditions.into_iter().flatten().filter(is_failure);
+    messages.filter_map(|condition| condition.get("message")?.as_str().map(str::to_owned)).collect()
+}

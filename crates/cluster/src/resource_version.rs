@@ -1,0 +1,31 @@
+//! [`ResourceVersion`]: orders the versions of an object.
+
+use std::sync::Arc;
+
+/// An object's `metadata.resourceVersion`.
+///
+/// It is a number that increases with every write to the resource (KEP-5504).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ResourceVersion {
+    text: Arc<str>,
+    number: Option<u128>,
+}
+
+impl ResourceVersion {
+    pub(crate) fn new(resource_version: &str) -> Self {
+        Self { text: resource_version.into(), number: resource_version.parse().ok() }
+    }
+
+    /// Whether this version is newer. Non-numeric versions are ordered by arrival.
+    pub(crate) fn is_newer_than(&self, other: &Self) -> bool {
+        match (self.number, other.number) {
+            (Some(this), Some(other)) => this > other,
+            _ => self.text != other.text,
+        }
+    }
+
+    /// Whether this version is provably newer, which requires both to be numeric.
+    pub(crate) fn is_provably_newer_than(&self, other: &Self) -> bool {
+        matches!((self.number, other.number), (Some(this), Some(other)) if this > other)
+    }
+}

@@ -1,0 +1,174 @@
+//! Computes the actions that give each Gateway its Service.
+
+use std::collections::{HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use portcullis_api::gateway::{Gateway, GatewayAddress};
+use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_fleet::cluster::MANAGED_BY;
+use portcullis_store::{BindFailure, BindOutcome, BindPoint, Store, Transport};
+use serde_json::Value;
+
+use super::desired::DesiredObjects;
+use super::names;
+use crate::addresses::is_ours;
+use crate::applied::{covers, hash, insert};
+use crate::fleets::declared_ports;
+
+/// Holds a hash of the applied body, so that a removed field is detected.
+const APPLIED: &str = "portcullis.dev/applied";
+
+/// A write to one object.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Action {
+    /// No object has this name.
+    Create { key: ObjectKey, body: Value },
+    /// The object belongs to the Gateway but differs. The body includes its uid.
+    Update { key: ObjectKey, body: Value },
+    /// The object belongs to a Gateway but is no longer desired.
+    Delete { key: ObjectKey, uid: String },
+}
+
+impl Action {
+    pub(super) fn key(&self) -> &ObjectKey {
+        match self {
+            Self::Create { key, .. } | Self::Update { key, .. } | Self::Delete { key, .. } => key,
+        }
+    }
+}
+
+/// An action, and the state of the object that it was based on.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct SentAction {
+    action: Action,
+    observed: Option<Object>,
+}
+
+/// The actions needed, except those already sent that the store does not reflect yet. Sets `desired_keys` to the
+/// objects that should exist.
+pub(super) fn actions(
+    store: &Store,
+    controllers: &[Arc<str>],
+    accepted: &dyn Fn(&ObjectKey) -> bool,
+    desired_keys: &mut HashSet<ObjectKey>,
+    sent: &mut HashMap<ObjectKey, SentAction>,
+) -> Vec<Action> {
+    let mut due = Vec::new();
+    desired_keys.clear();
+    for object in store.list(Kind::Gateway) {
+        let Object::Gateway(gateway) = object else { continue };
+        if !is_ours(store, gateway, controllers) {
+            continue;
+        }
+        let desired = desired(store, &object.key(), gateway, accepted);
+        let Some(service) = service_name(store, gateway) else { continue };
+        for (key, body) in desired.objects(&service) {
+            due.extend(apply(store, gateway, &key, body));
+            desired_keys.insert(key);
+        }
+    }
+    for kind in [Kind::Service, Kind::EndpointSlice] {
+        let stale = store.list(kind).filter(|object| is_created_by_us(object.metadata()));
+        due.extend(stale.filter(|object| !desired_keys.contains(&object.key())).filter_map(delete));
+    }
+    sent.retain(|key, _| desired_keys.contains(key) || store.get(key).is_some());
+    due.retain(|action| {
+        let now = SentAction { action: action.clone(), observed: store.get(action.key()).cloned() };
+        sent.insert(action.key().clone(), now.clone()).as_ref() != Some(&now)
+    });
+    due
+}
+
+fn desired<'a>(
+    store: &Store,
+    key: &ObjectKey,
+    gateway: &'a Gateway,
+    accepted: &dyn Fn(&ObjectKey) -> bool,
+) -> DesiredObjects<'a> {
+    let ports = declared_ports(store, key, gateway, accepted);
+    DesiredObjects { gateway, ports, addresses: addresses(store, key, gateway) }
+}
+
+/// The addresses that the Gateway is bound to: the usable ones in its spec, plus its allocated or shared ones.
+fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
+    let entries = &gateway.spec.addresses;
+    let named = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
+    let own = store.in_cluster(key).unwrap_or_default();
+    let mut addresses: Vec<IpAddr> =
+        named.filter(|ip| !store.taken(key).contains(ip) && !own.contains(ip)).collect();
+    if entries.is_empty() || entries.iter().any(|entry| entry.is_open() || entry.is_in_cluster()) {
+        addresses.extend(store.allotted(key).or_else(|| store.default_addresses()).unwrap_or_default());
+    }
+    let ports: Vec<u16> = gateway.spec.listeners.iter().map(|listener| listener.port.get()).collect();
+    addresses.retain(|ip| {
+        !ports.iter().any(|port| {
+            let point = BindPoint { transport: Transport::Tcp, address: SocketAddr::new(*ip, *port) };
+            matches!(store.bind(point), Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
+        })
+    });
+    addresses.sort_unstable();
+    addresses.dedup();
+    addresses
+}
+
+/// The name of the Gateway's existing Service, else a free name. `None` if others own all the candidates.
+fn service_name(store: &Store, gateway: &Gateway) -> Option<String> {
+    let (name, namespace) = (gateway.metadata.name.as_deref()?, gateway.metadata.namespace.as_deref()?);
+    let names = names::service(name, gateway.spec.gateway_class_name.as_str());
+    let owner = |name: &String| {
+        let service = store.get(&ObjectKey::new(Kind::Service, namespace, name.as_str()))?;
+        Some(belongs_to(service.metadata(), gateway))
+    };
+    let own = names.iter().find(|name| owner(name) == Some(true));
+    own.or_else(|| names.iter().find(|name| owner(name).is_none())).cloned()
+}
+
+/// Whether we created the object for this Gateway.
+pub(super) fn belongs_to(metadata: &ObjectMeta, gateway: &Gateway) -> bool {
+    let uid = gateway.metadata.uid.as_deref();
+    owners(metadata).any(|owner| uid == Some(owner))
+}
+
+/// The uids of an object's owners, if we created it. Empty otherwise.
+pub(super) fn owners(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
+    let owners = metadata.owner_references.as_deref().filter(|_| is_created_by_us(metadata));
+    owners.unwrap_or_default().iter().map(|owner| owner.uid.as_str())
+}
+
+fn is_created_by_us(metadata: &ObjectMeta) -> bool {
+    let label = |name| metadata.labels.as_ref()?.get(name).map(String::as_str);
+    let annotations = metadata.annotations.as_ref();
+    let owners = metadata.owner_references.as_deref().unwrap_or_default();
+    label(MANAGED_BY.0) == Some(MANAGED_BY.1)
+        && annotations.is_some_and(|annotations| annotations.contains_key(APPLIED))
+        && owners.iter().any(|owner| owner.kind == "Gateway" && owner.controller == Some(true))
+}
+
+fn apply(store: &Store, gateway: &Gateway, key: &ObjectKey, mut body: Value) -> Option<Action> {
+    let applied = hash(&body);
+    insert(&mut body, "/metadata/annotations", APPLIED, applied);
+    let Some(object) = store.get(key) else {
+        return Some(Action::Create { key: key.clone(), body });
+    };
+    if !belongs_to(object.metadata(), gateway) || matches_desired(object, &body) {
+        return None;
+    }
+    insert(&mut body, "/metadata", "uid", object.metadata().uid.clone()?);
+    Some(Action::Update { key: key.clone(), body })
+}
+
+fn delete(object: &Object) -> Option<Action> {
+    Some(Action::Delete { key: object.key(), uid: object.metadata().uid.clone()? })
+}
+
+/// Whether the live object contains every desired field. Fields added by others are ignored.
+fn matches_desired(object: &Object, body: &Value) -> bool {
+    let observed = match object {
+        Object::Service(service) => serde_json::to_value(&**service),
+        Object::EndpointSlice(slice) => serde_json::to_value(&**slice),
+        _ => return false,
+    };
+    observed.is_ok_and(|observed| covers(&observed, body))
+}

@@ -1,0 +1,100 @@
+//! [`PrunedFields`]: status fields that the API server prunes because its CRD is older or from the standard
+//! channel.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+/// The paths of fields that were missing when a written status came back. `*` stands for every item of a list.
+///
+/// They are learned from responses, so that a status is written only once whichever schema is served.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PrunedFields {
+    paths: BTreeSet<Vec<String>>,
+}
+
+impl PrunedFields {
+    /// Compares a written status with the API server's response. Returns whether a new pruned field was found.
+    pub(crate) fn learn(&mut self, written: &Value, returned: &Value) -> bool {
+        let known = self.paths.len();
+        missing(written, returned, &mut Vec::new(), &mut self.paths);
+        self.paths.len() > known
+    }
+
+    /// Removes the pruned fields.
+    pub(super) fn strip(&self, status: &mut Value) {
+        for path in &self.paths {
+            strip(status, path);
+        }
+    }
+}
+
+fn missing(written: &Value, returned: &Value, path: &mut Vec<String>, paths: &mut BTreeSet<Vec<String>>) {
+    match (written, returned) {
+        (Value::Object(written), Value::Object(returned)) => {
+            for (field, value) in written {
+                path.push(field.clone());
+                match returned.get(field) {
+                    Some(returned) => missing(value, returned, path, paths),
+                    None => {
+                        paths.insert(path.clone());
+                    }
+                }
+                path.pop();
+            }
+        }
+        (Value::Array(written), Value::Array(returned)) if written.len() == returned.len() => {
+            path.push("*".to_owned());
+            for (written, returned) in written.iter().zip(returned) {
+                missing(written, returned, path, paths);
+            }
+            path.pop();
+        }
+        _ => {}
+    }
+}
+
+fn strip(value: &mut Value, path: &[String]) {
+    let Some((first, rest)) = path.split_first() else { return };
+    match value {
+        Value::Array(items) if first == "*" => items.iter_mut().for_each(|item| strip(item, rest)),
+        Value::Object(fields) if rest.is_empty() => {
+            fields.remove(first);
+        }
+        Value::Object(fields) => {
+            if let Some(field) = fields.get_mut(first) {
+                strip(field, rest);
+            }
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn fields_missing_from_the_response_are_omitted_from_then_on() {
+        let mut pruned = PrunedFields::default();
+        let written = json!({"attachedListenerSets": 0, "addresses": [{"value": "a", "routability": ""}, {"value": "b"}]});
+        let returned = json!({"addresses": [{"value": "a"}, {"value": "b"}]});
+        assert!(pruned.learn(&written, &returned));
+        assert!(!pruned.learn(&written, &returned));
+        let mut later =
+            json!({"attachedListenerSets": 3, "addresses": [{"value": "c", "routability": "Cluster"}]});
+        pruned.strip(&mut later);
+        assert_eq!(later, json!({"addresses": [{"value": "c"}]}));
+    }
+
+    /// Different list lengths or values say nothing about the schema.
+    #[test]
+    fn nothing_is_learned_from_other_differences() {
+        let mut pruned = PrunedFields::default();
+        assert!(!pruned.learn(&json!({"parents": [{"a": 1}, {"b": 2}]}), &json!({"parents": [{"a": 1}]})));
+        assert!(!pruned.learn(&json!({"x": 1}), &json!({"x": 2, "y": 3})));
+        assert_eq!(pruned, PrunedFields::default());
+    }
+}

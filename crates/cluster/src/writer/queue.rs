@@ -1,0 +1,238 @@
+//! [`WorkQueue`]: the task that tracks every object and decides which to write next.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{Timestamp, Unit};
+use kube::Client;
+use portcullis_api::{Kind, ObjectKey};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+use tracing::{debug, warn};
+
+use super::entry::{DesiredStatus, Entry};
+use super::task::{TaskResult, perform};
+use super::{Message, WriteCounts};
+use crate::Observation;
+use crate::requests::ApiError;
+use crate::statuses::{MergeContext, PrunedFields};
+
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+/// The number of objects compared before yielding to other tasks.
+const BURST: usize = 64;
+/// The minimum interval between warnings about the same error for the same kind.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) struct WorkQueue {
+    client: Client,
+    controllers: Arc<[Arc<str>]>,
+    leading: watch::Receiver<bool>,
+    count: watch::Sender<WriteCounts>,
+    objects: HashMap<ObjectKey, Entry>,
+    /// Objects to compare, in order.
+    queue: VecDeque<ObjectKey>,
+    /// Objects to requeue after a backoff.
+    delayed: BTreeSet<(Instant, ObjectKey)>,
+    requests: JoinSet<(ObjectKey, TaskResult)>,
+    /// The fields that the served schemas prune, by kind and version.
+    pruned: HashMap<(Kind, &'static str), PrunedFields>,
+    /// When each error was last logged as a warning, by kind and HTTP status.
+    warned: HashMap<(Kind, u16), Instant>,
+}
+
+impl WorkQueue {
+    pub(super) fn new(
+        client: Client,
+        controllers: Vec<Arc<str>>,
+        leading: watch::Receiver<bool>,
+        count: watch::Sender<WriteCounts>,
+    ) -> WorkQueue {
+        WorkQueue {
+            client,
+            controllers: controllers.into(),
+            leading,
+            count,
+            objects: HashMap::new(),
+            queue: VecDeque::new(),
+            delayed: BTreeSet::new(),
+            requests: JoinSet::new(),
+            pruned: HashMap::new(),
+            warned: HashMap::new(),
+        }
+    }
+
+    /// Runs until the inbox is closed.
+    pub(super) async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Message>) {
+        let mut messages = Vec::new();
+        self.leading.mark_changed();
+        loop {
+            let next_due = self.delayed.first().map(|(at, _)| *at);
+            tokio::select! {
+                biased;
+                changed = self.leading.changed() => match changed {
+                    Ok(()) => self.leadership_changed(),
+                    Err(_) => return,
+                },
+                Some(Ok((key, result))) = self.requests.join_next() => self.finish(&key, result),
+                received = inbox.recv_many(&mut messages, BURST) => match received {
+                    0 => return,
+                    _ => messages.drain(..).for_each(|message| self.handle(message)),
+                },
+                () = sleep_until(next_due.unwrap_or_else(Instant::now)), if next_due.is_some() => self.requeue_due(),
+                () = tokio::task::yield_now(), if self.has_work() => {}
+            }
+            self.start_requests();
+            self.publish_pending();
+        }
+    }
+
+    fn is_leading(&self) -> bool {
+        *self.leading.borrow()
+    }
+
+    fn has_work(&self) -> bool {
+        self.is_leading() && !self.queue.is_empty() && self.requests.len() < MAX_CONCURRENT_REQUESTS
+    }
+
+    /// A new leader compares every object. A former leader aborts its requests.
+    fn leadership_changed(&mut self) {
+        self.requests = JoinSet::new();
+        self.queue.clear();
+        self.delayed.clear();
+        let leading = *self.leading.borrow_and_update();
+        for (key, entry) in &mut self.objects {
+            entry.in_flight = false;
+            entry.delays = None;
+            entry.queued = leading;
+            if leading {
+                self.queue.push_back(key.clone());
+            }
+        }
+    }
+
+    fn handle(&mut self, message: Message) {
+        match message {
+            Message::Observed(seen) => seen.into_iter().for_each(|seen| self.see(seen)),
+            Message::Desired(desired) => {
+                for (key, status) in desired {
+                    self.objects.entry(key.clone()).or_default().desired =
+                        status.map_or(DesiredStatus::Nothing, DesiredStatus::Status);
+                    self.enqueue(key);
+                }
+            }
+        }
+    }
+
+    fn see(&mut self, Observation { key, held: observed }: Observation) {
+        let entry = self.objects.entry(key.clone()).or_default();
+        match observed {
+            Some(observed) => entry.observe(observed),
+            None => entry.mark_deleted(),
+        }
+        self.enqueue(key);
+    }
+
+    fn enqueue(&mut self, key: ObjectKey) {
+        let leading = self.is_leading();
+        let Some(entry) = self.objects.get_mut(&key) else { return };
+        if entry.is_obsolete() {
+            self.objects.remove(&key);
+        } else if leading && !std::mem::replace(&mut entry.queued, true) {
+            self.queue.push_back(key);
+        }
+    }
+
+    /// Requeues the objects whose backoff has elapsed.
+    fn requeue_due(&mut self) {
+        let now = Instant::now();
+        while self.delayed.first().is_some_and(|(at, _)| *at <= now) {
+            if let Some((_, key)) = self.delayed.pop_first() {
+                self.enqueue(key);
+            }
+        }
+    }
+
+    /// Starts requests for the objects at the front of the queue.
+    fn start_requests(&mut self) {
+        let now = Timestamp::now();
+        let now = now.round(Unit::Second).unwrap_or(now).to_string();
+        for _ in 0..BURST {
+            if !self.has_work() {
+                return;
+            }
+            if let Some(key) = self.queue.pop_front() {
+                self.reconcile(key, &now);
+            }
+        }
+    }
+
+    fn reconcile(&mut self, key: ObjectKey, now: &str) {
+        let Some(entry) = self.objects.get_mut(&key) else { return };
+        entry.queued = false;
+        if entry.in_flight {
+            return;
+        }
+        let none = PrunedFields::default();
+        let version = entry.observed.as_ref().map_or("", |observed| observed.version);
+        let pruned = self.pruned.get(&(key.kind, version)).unwrap_or(&none);
+        let context = MergeContext { controllers: &self.controllers, now, pruned };
+        if let Some(task) = entry.task(&key, &context) {
+            entry.start_request();
+            let request = perform(self.client.clone(), key.clone(), task, Arc::clone(&self.controllers));
+            self.requests.spawn(async move { (key, request.await) });
+        }
+    }
+
+    fn finish(&mut self, key: &ObjectKey, result: TaskResult) {
+        let Some(entry) = self.objects.get_mut(key) else { return };
+        entry.in_flight = false;
+        let mut delay = None;
+        match result {
+            TaskResult::Written { status, observed } => {
+                let pruned = self.pruned.entry((key.kind, observed.version)).or_default();
+                entry.record_write(&status, observed, pruned);
+                self.count.send_modify(|counts| counts.written += 1);
+            }
+            TaskResult::Read(observed) => entry.read(observed),
+            TaskResult::Clean(observed) => entry.record_withdrawal(observed),
+            // If the object was deleted, the watch will say so too. A freshly started API server may not know the
+            // kind yet.
+            TaskResult::Gone => delay = entry.failure(),
+            TaskResult::Conflict => {
+                delay = entry.conflict();
+                self.count.send_modify(|counts| counts.conflicts += 1);
+            }
+            TaskResult::Failed(error) => {
+                delay = entry.failure();
+                self.count.send_modify(|counts| counts.failures += 1);
+                self.log_failure(key, &error);
+            }
+        }
+        match delay {
+            Some(delay) => {
+                self.delayed.insert((Instant::now() + delay, key.clone()));
+            }
+            None => self.enqueue(key.clone()),
+        }
+    }
+
+    /// Warns once about an error that affects every object of a kind, such as a missing permission.
+    fn log_failure(&mut self, key: &ObjectKey, error: &ApiError) {
+        let now = Instant::now();
+        let last = self.warned.get(&(key.kind, error.code()));
+        if last.is_some_and(|last| now.duration_since(*last) < WARNING_INTERVAL) {
+            debug!(object = %key, refusal = %error, "cannot write the status");
+            return;
+        }
+        self.warned.insert((key.kind, error.code()), now);
+        warn!(object = %key, refusal = %error, "cannot write the status, retrying");
+    }
+
+    fn publish_pending(&self) {
+        let pending = self.queue.len() + self.requests.len() + self.delayed.len();
+        self.count.send_if_modified(|counts| std::mem::replace(&mut counts.pending, pending) != pending);
+    }
+}

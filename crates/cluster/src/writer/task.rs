@@ -1,0 +1,128 @@
+//! Performs the API requests for one object's status.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kube::Client;
+use portcullis_api::{Kind, ObjectKey};
+use serde_json::{Value, json};
+
+use super::FIELD_MANAGER;
+use crate::requests::{self, ApiError};
+use crate::statuses::{MergeContext, MergeResult, withdraw};
+use crate::{ObservedObject, PackedJson};
+
+/// The timeout for a task's requests.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The requests to make.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Task {
+    /// Write this status, conditional on the version it was merged with.
+    Put { observed: ObservedObject, status: Value },
+    /// Read the object again.
+    Get { version: &'static str },
+    /// Read the object again and withdraw the fields that only we own.
+    Withdraw { kind: Kind, observed: ObservedObject },
+}
+
+/// The result of a task.
+#[derive(Debug)]
+pub(super) enum TaskResult {
+    /// `status` was written, and `observed` is the object as stored.
+    Written { status: Value, observed: ObservedObject },
+    /// The object as read.
+    Read(ObservedObject),
+    /// There was nothing of ours to withdraw.
+    Clean(ObservedObject),
+    /// The object was modified concurrently.
+    Conflict,
+    /// The object does not exist.
+    Gone,
+    /// Any other error.
+    Failed(ApiError),
+}
+
+/// Performs a task.
+pub(super) async fn perform(
+    client: Client,
+    key: ObjectKey,
+    task: Task,
+    controllers: Arc<[Arc<str>]>,
+) -> TaskResult {
+    let result = async {
+        match task {
+            Task::Put { observed, status } => put(&client, &key, &observed, status).await,
+            Task::Get { version } => Ok(TaskResult::Read(get(&client, &key, version).await?.1)),
+            Task::Withdraw { kind, observed } => {
+                let (object, observed) = get(&client, &key, observed.version).await?;
+                match what_to_withdraw(kind, &object, &observed, &controllers) {
+                    MergeResult::Write(status) => put(&client, &key, &observed, status).await,
+                    MergeResult::Unchanged | MergeResult::Stale => Ok(TaskResult::Clean(observed)),
+                }
+            }
+        }
+    };
+    match tokio::time::timeout(REQUEST_TIMEOUT, result).await {
+        Ok(Ok(result)) => result,
+        Ok(Err(ApiError::Conflict)) => TaskResult::Conflict,
+        Ok(Err(ApiError::NotFound)) => TaskResult::Gone,
+        Ok(Err(error)) => TaskResult::Failed(error),
+        Err(_) => TaskResult::Failed(ApiError::timeout(REQUEST_TIMEOUT)),
+    }
+}
+
+fn what_to_withdraw(
+    kind: Kind,
+    object: &Value,
+    observed: &ObservedObject,
+    controllers: &[Arc<str>],
+) -> MergeResult {
+    let managed_fields = object.pointer("/metadata/managedFields").unwrap_or(&Value::Null);
+    let context = MergeContext { controllers, now: "", pruned: &Default::default() };
+    let status = &observed.status();
+    withdraw(kind, observed.generation, status, managed_fields, &context)
+}
+
+async fn put(
+    client: &Client,
+    key: &ObjectKey,
+    observed: &ObservedObject,
+    status: Value,
+) -> Result<TaskResult, ApiError> {
+    let namespace = Some(&*key.namespace).filter(|_| key.kind.is_namespaced());
+    let metadata = json!({
+        "name": &*key.name, "namespace": namespace, "uid": &*observed.uid, "resourceVersion": &*observed.resource_version,
+    });
+    let object = json!({
+        "apiVersion": key.kind.api_version_of(observed.version), "kind": key.kind.as_str(),
+        "metadata": metadata, "status": &status,
+    });
+    let path = requests::path(key, observed.version);
+    let response =
+        requests::put(client, &format!("{path}/status?fieldManager={FIELD_MANAGER}"), &object).await?;
+    let observed = observed_object(&response, observed.version).ok_or_else(ApiError::not_an_object)?;
+    Ok(TaskResult::Written { status, observed })
+}
+
+async fn get(
+    client: &Client,
+    key: &ObjectKey,
+    version: &'static str,
+) -> Result<(Value, ObservedObject), ApiError> {
+    let object = requests::get(client, &requests::path(key, version)).await?;
+    let observed = observed_object(&object, version).ok_or_else(ApiError::not_an_object)?;
+    Ok((object, observed))
+}
+
+/// Extracts what the writer needs from an API response.
+fn observed_object(object: &Value, version: &'static str) -> Option<ObservedObject> {
+    let metadata = object.get("metadata")?;
+    Some(ObservedObject {
+        version,
+        uid: metadata.get("uid")?.as_str()?.into(),
+        resource_version: metadata.get("resourceVersion")?.as_str()?.into(),
+        generation: metadata.get("generation").and_then(Value::as_i64).unwrap_or(1),
+        status: object.get("status").map(PackedJson::new),
+    })
+}
