@@ -9,12 +9,12 @@
 
 mod access_log;
 mod ambiguous_paths;
-mod auth;
 mod backends;
 mod bootstrap;
 mod clusters;
 mod deprecated;
 mod endpoints;
+mod filters;
 mod limits;
 mod listeners;
 mod names;

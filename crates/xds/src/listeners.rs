@@ -3,8 +3,8 @@
 mod authority;
 mod chains;
 pub(crate) mod connection_auth;
-mod filters;
 mod http;
+mod http_filters;
 mod l4;
 mod quic;
 mod source;

@@ -1,22 +1,17 @@
 //! Which requests go where: route tables.
 
 mod announced;
-mod cors;
 mod expression;
-mod headers;
 mod hosts;
 mod index;
 mod known;
 mod layout;
-mod matching;
-mod mirror;
+pub(crate) mod matching;
 mod misdirected;
-mod paths;
 mod query;
-mod redirect;
 mod retry;
 mod rule;
-mod shape;
+pub(crate) mod shape;
 mod source;
 mod split;
 mod table;
@@ -45,6 +40,7 @@ pub(crate) use misdirected::LISTENER_HEADER;
 pub(crate) use retry::usual as usual_retries;
 pub(crate) use rule::formatted;
 pub(crate) use source::{Instead, Source, WidenedRules};
+pub(crate) use split::fraction;
 pub(crate) use table::{Scheme, rules_over_limit};
 pub(crate) use widened::{failing, widened};
 

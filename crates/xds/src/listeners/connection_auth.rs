@@ -3,7 +3,7 @@
 //!
 //! Envoy keys its pools by the hashable filter state that is shared with the upstream connection. Only these requests get
 //! such state, so all others share one pool, and no cluster is duplicated. Mirrored requests ignore that state, so
-//! their credentials are redacted. Check requests ignore it too: see `auth::single_use`.
+//! their credentials are redacted. Check requests ignore it too: see `filters::external_auth::single_use`.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;

@@ -30,7 +30,7 @@ use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfi
 use portcullis_ads::recovery::misdirected_table;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
-use super::{authority, filters, quic, tracing};
+use super::{authority, http_filters, quic, tracing};
 use crate::access_log::{self, Site};
 use crate::names;
 use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_call};
@@ -96,7 +96,7 @@ pub(super) fn manager(
             config_source: Some(same_stream()),
             route_config_name: table.to_owned(),
         })),
-        http_filters: filters::of(listeners, announcement, upstreams),
+        http_filters: http_filters::of(listeners, announcement, upstreams),
         access_log: access_log::of(listeners, Site::Requests, upstreams),
         upgrade_configs: vec![upgrade("websocket")],
         tracing: tracing::of(listeners, upstreams),
@@ -120,7 +120,7 @@ pub(super) fn misdirected(
         stat_prefix: "http".to_owned(),
         route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
         http3_protocol_options: Some(http3(settings)),
-        http_filters: vec![filters::router(listeners, upstreams)],
+        http_filters: vec![http_filters::router(listeners, upstreams)],
         access_log: access_log::of(listeners, Site::Requests, upstreams),
         ..read(settings)
     })

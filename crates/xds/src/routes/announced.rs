@@ -8,10 +8,10 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Action, Cors, Match, PathMatch, Rule};
 use portcullis_routing::Ordered;
 
-use super::cors;
 use super::matching::{canonical, header, path_expression, prefix};
 use super::shape::Route;
 use super::{Site, rule};
+use crate::filters::cors;
 use crate::values::{matcher, regex};
 
 const OPTIONS: &str = "OPTIONS";

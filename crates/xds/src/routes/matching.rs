@@ -15,7 +15,7 @@ use super::{expression, query};
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
 /// The match of a rule, as Envoy's routes have it.
-pub(super) fn route_match(wanted: &Match) -> RouteMatch {
+pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
     let method = wanted.method.as_ref().map(|method| header(":method", exact(method)));
     let headers = wanted.headers.iter().map(|wanted| match wanted.name.as_str() {
         "host" => header(":authority", value_match(&wanted.value)),
@@ -61,12 +61,12 @@ fn has_names(call: &CallMatch) -> Option<HeaderMatcher> {
 }
 
 /// Every request.
-pub(super) fn everything() -> RouteMatch {
+pub(crate) fn everything() -> RouteMatch {
     let path_specifier = Some(PathSpecifier::Prefix(String::new()));
     RouteMatch { path_specifier, ..RouteMatch::default() }
 }
 
-pub(super) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
+pub(crate) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
     HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(value)),
@@ -75,7 +75,7 @@ pub(super) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
 }
 
 /// A route for those of its requests alone that have a header.
-pub(super) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
+pub(crate) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.headers.push(by.clone());
     }
@@ -83,12 +83,12 @@ pub(super) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
 }
 
 /// A path in the form in which requests have it once Envoy has normalised theirs.
-pub(super) fn canonical(path: &str) -> Cow<'_, str> {
+pub(crate) fn canonical(path: &str) -> Cow<'_, str> {
     canonical_path(path).unwrap_or(Cow::Borrowed(path))
 }
 
 /// A prefix without its final slash; the root is empty.
-pub(super) fn prefix(path: &str) -> String {
+pub(crate) fn prefix(path: &str) -> String {
     let path = canonical(path);
     path.strip_suffix('/').unwrap_or(&path).to_owned()
 }
@@ -115,7 +115,7 @@ fn with_query(path: &str) -> String {
 }
 
 /// The paths of a match, each with its query, as an expression; none where no expression says so.
-pub(super) fn path_expression(wanted: &PathMatch) -> Option<String> {
+pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
     match path(wanted) {
         PathSpecifier::Path(path) => Some(with_query(&quoted(&path))),
         PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", quoted(&path))),
@@ -152,7 +152,7 @@ fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<Stri
 }
 
 /// A text as a regular expression that matches it alone.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let special = |c: char| r"\.+*?()|[]{}^$".contains(c);
     text.chars().flat_map(|c| special(c).then_some('\\').into_iter().chain([c])).collect()
 }

@@ -5,8 +5,9 @@ use portcullis_model::Listener;
 
 use super::matching::{header, narrowed};
 use super::{rule, shape};
+use crate::filters::chain;
+use crate::names;
 use crate::values::exact;
-use crate::{auth, names};
 
 /// The header that names the listener whose filter chain took the connection: TLS listeners share route tables. The chain sets it
 /// before anything else, whatever the client sends, and no backend sees it.
@@ -16,5 +17,5 @@ pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 pub(super) fn of_other_listeners(listener: &Listener) -> shape::Route {
     let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
     let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };
-    shape::Route { typed_per_filter_config: auth::skipped(), ..narrowed(rule::catching(421), &other) }
+    shape::Route { typed_per_filter_config: chain::disabled(), ..narrowed(rule::catching(421), &other) }
 }

@@ -11,19 +11,18 @@ use envoy_types::pb::envoy::config::route::v3::{
 use portcullis_model::{Filter, Forward, Rule, Target, WeightedBackend};
 use portcullis_routing::Ordered;
 
-use super::headers::HeaderChanges;
 use super::matching::{self, route_match};
 use super::shape::{Action, Route};
-use super::{Site, cors, mirror, paths, redirect, retry, split};
-use crate::names;
+use super::{Site, retry, split};
+use crate::filters::{self, HeaderSettings, RouterSettings, chain, redirect};
 use crate::values::{duration, number};
-use crate::{ambiguous_paths, auth};
+use crate::{ambiguous_paths, names};
 
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
     let rule = &**ordered.rule;
     let matched = route_match(ordered.matched);
-    let typed_per_filter_config = auth::of_rule(rule, site);
+    let typed_per_filter_config = chain::for_rule(rule, site);
     let metadata = ambiguous_paths::of_rule(rule, site.listener);
     let base = Route {
         name: name(ordered),
@@ -42,10 +41,7 @@ pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
         }
         portcullis_model::Action::Forward(forward) => forwarding(base, rule, forward, ordered, site),
     };
-    match rule.cors() {
-        Some(cors) => cors::routes(cors, routes),
-        None => routes,
-    }
+    filters::expand_routes(rule, routes)
 }
 
 /// What a match is called.
@@ -76,7 +72,7 @@ fn answering(route: Route, status: u16) -> Route {
 
 /// The rule's changes of the answer's headers, where no backend adds to them.
 fn with_headers(mut route: Route, rule: &Rule) -> Route {
-    let (_, response) = changes(&rule.filters, &[]);
+    let response = HeaderSettings::new(rule, &[]).response;
     route.response_headers_to_add = response.to_add();
     route.response_headers_to_remove = response.to_remove();
     route
@@ -94,7 +90,7 @@ fn forwarding(
     match &*shares {
         [] => vec![answering(base, 503)],
         [only] => vec![single(base, rule, only, ordered, site)],
-        several if several.iter().any(|backend| rewrites_path(&backend.filters)) => {
+        several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {
             // A cluster's share has no path of its own at Envoy; a route has.
             split::by_share(several, |backend, fraction| {
                 let mut route = single(base.clone(), rule, backend, ordered, site);
@@ -107,10 +103,6 @@ fn forwarding(
     }
 }
 
-fn rewrites_path(filters: &[Filter]) -> bool {
-    filters.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
-}
-
 /// All requests to one backend.
 fn single(
     base: Route,
@@ -119,12 +111,10 @@ fn single(
     ordered: &Ordered<'_>,
     site: &Site<'_>,
 ) -> Route {
-    let (mut request, response) = changes(&rule.filters, &backend.filters);
-    request.take_host();
+    let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
     let mut action = action(rule, ordered, &backend.filters, site);
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, site)));
-    action.host_rewrite_specifier =
-        host(&rule.filters, &backend.filters).map(HostRewriteSpecifier::HostRewriteLiteral);
+    action.host_rewrite_specifier = host.map(HostRewriteSpecifier::HostRewriteLiteral);
     Route {
         action: Some(Action::Route(action)),
         request_headers_to_add: request.to_add(),
@@ -144,8 +134,7 @@ fn weighted(
     site: &Site<'_>,
 ) -> Route {
     let clusters = backends.iter().map(|backend| {
-        let (mut request, response) = changes(&rule.filters, &backend.filters);
-        request.take_host();
+        let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
         ClusterWeight {
             name: cluster(&backend.target, rule, site),
             weight: Some(number(backend.weight)),
@@ -153,8 +142,7 @@ fn weighted(
             request_headers_to_remove: request.to_remove(),
             response_headers_to_add: response.to_add(),
             response_headers_to_remove: response.to_remove(),
-            host_rewrite_specifier: host(&rule.filters, &backend.filters)
-                .map(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral),
+            host_rewrite_specifier: host.map(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral),
             ..ClusterWeight::default()
         }
     });
@@ -166,39 +154,16 @@ fn weighted(
 
 /// What all backends of a rule have in common.
 fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_>) -> RouteAction {
-    let mut rewrites = rule.filters.iter().chain(backend).filter_map(|filter| match filter {
-        Filter::Rewrite(rewrite) => rewrite.path.as_ref(),
-        _ => None,
-    });
-    // The last one to touch the path has the word: each starts from the path that the rule's match took.
-    let regex_rewrite = rewrites.next_back().and_then(|change| paths::rewrite(change, &ordered.matched.path));
+    let router = RouterSettings::new(rule, backend, &ordered.matched.path, site);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         // Envoy's own default is 15 s; nothing asked for means no bound.
         timeout: Some(duration(rule.timeouts.request.unwrap_or_default())),
         retry_policy: retry::own(rule),
-        request_mirror_policies: rule.mirrors().map(|mirror| mirror::policy(mirror, site)).collect(),
-        regex_rewrite,
+        request_mirror_policies: router.mirrors,
+        regex_rewrite: router.path_rewrite,
         ..RouteAction::default()
     }
-}
-
-/// The changes of request and answer that filters of rule and backend come to.
-fn changes(rule: &[Filter], backend: &[Filter]) -> (HeaderChanges, HeaderChanges) {
-    let (mut request, mut response) = (HeaderChanges::default(), HeaderChanges::default());
-    for filter in rule.iter().chain(backend) {
-        match filter {
-            Filter::RequestHeaders(modifier) => request.extend(modifier),
-            Filter::ResponseHeaders(modifier) => response.extend(modifier),
-            _ => {}
-        }
-    }
-    (request, response)
-}
-
-/// The Host that the backend sees, if it is not the client's.
-fn host(rule: &[Filter], backend: &[Filter]) -> Option<String> {
-    rule.iter().chain(backend).filter_map(Filter::host).next_back().map(str::to_owned)
 }
 
 /// The name of the cluster that a share goes to.

@@ -31,7 +31,7 @@ fn threshold(sum: u64, total: u64) -> RuntimeFractionalPercent {
     fraction(numerator, DenominatorType::Million)
 }
 
-pub(super) fn fraction(numerator: u32, denominator: DenominatorType) -> RuntimeFractionalPercent {
+pub(crate) fn fraction(numerator: u32, denominator: DenominatorType) -> RuntimeFractionalPercent {
     RuntimeFractionalPercent {
         default_value: Some(FractionalPercent { numerator, denominator: denominator.into() }),
         ..RuntimeFractionalPercent::default()

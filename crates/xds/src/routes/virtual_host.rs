@@ -15,9 +15,10 @@ use super::shape::{Matcher, Route, VirtualHost};
 use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
 use super::{Site, WidenedRules, announced, domain, misdirected, rule};
+use crate::filters::chain;
 use crate::limits::LIST_ROUTES;
+use crate::names;
 use crate::values::{matcher, regex};
-use crate::{auth, names};
 
 /// The virtual host of a group. `site` is that of its first hostname.
 pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules) -> VirtualHost {
@@ -37,7 +38,7 @@ pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules)
         .collect();
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
     let all: Vec<Ordered<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
-    let typed_per_filter_config = auth::of_host(all.iter().map(|ordered| &**ordered.rule), site);
+    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ordered| &**ordered.rule), site);
     let (routes, matcher) = routing(group, &hosts, &all, site);
     let prefix = names::host_prefix(&listener.id);
     let domains = || group.hostnames.iter().filter_map(|hostname| domain(hostname));

@@ -12,10 +12,11 @@ use portcullis_routing::Ordered;
 
 use super::predicate::{self, Predicate, Wanted};
 use super::{HostMatches, Step, by_path, first_of, hostnames, radix};
+use crate::filters::cors;
 use crate::routes::announced::answering;
 use crate::routes::matching::{canonical, header, prefix};
 use crate::routes::shape::{OnMatch, Route};
-use crate::routes::{Site, cors, rule};
+use crate::routes::{Site, rule};
 use crate::values::exact;
 
 /// Into how many parts a sequence of matches with and without CORS is split at each level.

@@ -12,10 +12,11 @@ use envoy_types::pb::envoy::config::route::v3::{DirectResponseAction, HeaderMatc
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Cors, HeaderName, Listed, Match, OriginPattern, Origins};
 
-use super::matching::{header, narrowed, quoted, route_match};
-use super::rule::formatted;
-use super::shape::{Action, Route};
-use crate::auth::refusals;
+use super::Translate;
+use super::external_auth::denials;
+use crate::routes::formatted;
+use crate::routes::matching::{header, narrowed, quoted, route_match};
+use crate::routes::shape::{Action, Route};
 use crate::values::{exact, matcher, regex};
 
 const ORIGIN: &str = "origin";
@@ -25,8 +26,14 @@ const ASKED_HEADERS: &str = "access-control-request-headers";
 const DECIDED: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
+impl Translate for &Cors {
+    fn expand_routes(&self, plain: Vec<Route>) -> Vec<Route> {
+        routes(self, plain)
+    }
+}
+
 /// The routes that answer preflight requests for a match.
-pub(super) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
+pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
     let allowed = allowed(cors);
     let answering = announcing(matched).into_iter().map(|matched| Route {
         name: name.to_owned(),
@@ -43,7 +50,7 @@ pub(super) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
 }
 
 /// A rule's own routes, first for origins that may and then for all others.
-pub(super) fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
+fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     let allowed = allowed(cors);
     let admitted = plain.clone().into_iter().map(|route| told(cors, narrowed(decided(route), &allowed)));
     let others = plain.into_iter().map(|route| varied(cors, decided(route)));
@@ -52,15 +59,15 @@ pub(super) fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
 
 /// Leaves the changes of answers to the filter for that, where the route has it.
 fn for_refusals_too(mut route: Route) -> Route {
-    if let Some(switch) = route.typed_per_filter_config.get_mut(refusals::NAME) {
+    if let Some(switch) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
-        *switch = refusals::changing(removed, take(&mut route.response_headers_to_add));
+        *switch = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
     }
     route
 }
 
 /// The preflight requests for what a match takes: headers that it asks for are announced, or there already.
-pub(super) fn announcing(matched: &Match) -> Vec<RouteMatch> {
+pub(crate) fn announcing(matched: &Match) -> Vec<RouteMatch> {
     let announcement = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
     let names = matched.headers.iter().map(|wanted| announced(&wanted.name));
     let announcing =

@@ -7,13 +7,14 @@ use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, RedirectAction};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, Hostname, Match, Redirect};
 
-use super::matching::{header, narrowed};
-use super::shape::{Action, Route};
-use super::{Site, paths};
+use super::rewrite;
+use crate::routes::Site;
+use crate::routes::matching::{header, narrowed};
+use crate::routes::shape::{Action, Route};
 use crate::values::{matcher, regex};
 
 /// Redirects of requests that a match takes, to be tried in this order; none where they lead beyond the last port.
-pub(super) fn routes(
+pub(crate) fn routes(
     redirect: &Redirect,
     base: Route,
     matched: &Match,
@@ -28,7 +29,10 @@ pub(super) fn routes(
             .as_ref()
             .map(|scheme| SchemeRewriteSpecifier::SchemeRedirect(scheme.to_string())),
         port_redirect: target.port.map_or(0, u32::from),
-        path_rewrite_specifier: redirect.path.as_ref().and_then(|path| paths::redirect(path, &matched.path)),
+        path_rewrite_specifier: redirect
+            .path
+            .as_ref()
+            .and_then(|path| rewrite::redirect(path, &matched.path)),
         response_code: code(redirect.status).into(),
         ..RedirectAction::default()
     };

@@ -12,9 +12,10 @@ use portcullis_model::{FilterMove, FilterPlace, Listener};
 
 use super::authority;
 use crate::access_log::{self, Site};
+use crate::ambiguous_paths;
+use crate::filters::chain;
 use crate::routes::Upstreams;
 use crate::values::{any, boolean};
-use crate::{ambiguous_paths, auth};
 
 /// Envoy's names for the kinds of filters that there are.
 const HEADER_MUTATION: &str = "envoy.filters.http.header_mutation";
@@ -31,7 +32,7 @@ pub(super) fn of(
     upstreams: &Upstreams<'_>,
 ) -> Vec<HttpFilter> {
     let mutations = announcement.into_iter().map(|filter| (HEADER_MUTATION, filter));
-    let asking = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, auth::place())];
+    let asking = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
     let counts = listeners.iter().any(|listener| listener.tuning.statistics.calls);
     let statistics = counts.then(|| (GRPC_STATS, calls()));
     let mut filters: Vec<Placed> = mutations.chain(asking).chain(statistics).collect();

@@ -2,15 +2,26 @@
 
 use envoy_types::pb::envoy::config::route::v3::redirect_action::PathRewriteSpecifier;
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
-use portcullis_model::{PathMatch, PathRewrite};
+use portcullis_model::{PathMatch, PathRewrite, RewriteUrl};
 
-use super::matching::{prefix, quoted};
+use super::{RouterSettings, Translate};
+use crate::routes::Site;
+use crate::routes::matching::{prefix, quoted};
 use crate::values::regex;
+
+impl Translate for &RewriteUrl {
+    fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _site: &Site<'_>) {
+        // The last rewrite wins: each starts from the path that the rule matched.
+        if let Some(change) = &self.path {
+            router.path_rewrite = rewrite(change, path);
+        }
+    }
+}
 
 /// The path that the backend sees; nothing where the change changes nothing.
 ///
 /// Source: HTTPPathModifier field documentation.
-pub(super) fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSubstitute> {
+fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSubstitute> {
     match (change, matched) {
         (PathRewrite::Full(path), _) => Some(substitute("^/.*$".to_owned(), path.as_str().to_owned())),
         (PathRewrite::Prefix(replacement), PathMatch::Prefix(path)) => {

@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::value_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::matcher::v3::{MetadataMatcher, RegexMatchAndSubstitute, ValueMatcher};
 use portcullis_model::{AuthProtocol, ExternalAuth, UpstreamProtocol};
 
-use super::Step;
+use crate::filters::chain::SwitchedConfig;
 use crate::listeners::connection_auth::{HEADERS, SCHEME};
 use crate::values::{any, regex};
 
@@ -26,7 +26,7 @@ pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
 }
 
 /// The filter that notes the scheme of such credentials, and never the token. It has to precede those that move headers.
-pub(super) fn detection() -> Step {
+pub(super) fn detection() -> SwitchedConfig {
     // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
     let scheme = RegexMatchAndSubstitute {
         pattern: Some(regex(format!(r"^(?:{SCHEME})?\C*"))),
@@ -44,7 +44,7 @@ pub(super) fn detection() -> Step {
         ..Rule::default()
     };
     let on = Config { request_rules: HEADERS.map(rule).into(), ..Config::default() };
-    Step { config: any(&Config::default()), on: any(&on), off: None }
+    SwitchedConfig { config: any(&Config::default()), on: any(&on), off: None }
 }
 
 /// Limits two filters to the requests without such credentials and to those with them.

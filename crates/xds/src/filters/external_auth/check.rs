@@ -15,7 +15,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
-use super::{Asker, claims};
+use super::{Owner, claims};
 use crate::routes::LISTENER_HEADER;
 use crate::values::{boolean, duration, exact, matcher, regex};
 
@@ -49,13 +49,13 @@ const ABOUT_THE_ANSWER: [&str; 8] = [
 ];
 
 /// The filter that asks a service in this cluster.
-pub(super) fn config(auth: &ExternalAuth, cluster: String, asker: Asker) -> ExtAuthz {
+pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtAuthz {
     let seen = auth.request_headers.iter().map(|name| exact(name.as_str()));
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
         // Rules are matched on what a listener's services leave of the request.
-        clear_route_cache: asker == Asker::Listener,
+        clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: false,
         status_on_error: Some(HttpStatus { code: WITHOUT_ITS_WORD }),
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {

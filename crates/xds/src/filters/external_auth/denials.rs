@@ -10,19 +10,19 @@ use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use envoy_types::pb::google::protobuf::Any;
 
-use super::Step;
+use crate::filters::chain::SwitchedConfig;
 
 /// The filter's name.
 pub(crate) const NAME: &str = "rule/answer";
 
 /// The filter, which changes nothing until a route says what.
-pub(super) fn step() -> Step {
-    Step::mutating(Mutations::default())
+pub(super) fn filter() -> SwitchedConfig {
+    super::header_mutation(Mutations::default())
 }
 
 /// What has the filter remove headers of answers, and then add some.
-pub(crate) fn changing(removed: Vec<String>, added: Vec<HeaderValueOption>) -> Any {
+pub(crate) fn response_mutations(removed: Vec<String>, added: Vec<HeaderValueOption>) -> Any {
     let actions = removed.into_iter().map(Action::Remove).chain(added.into_iter().map(Action::Append));
     let response_mutations = actions.map(|action| Mutation { action: Some(action) }).collect();
-    Step::mutating(Mutations { response_mutations, ..Mutations::default() }).on
+    super::header_mutation(Mutations { response_mutations, ..Mutations::default() }).on
 }

@@ -2,15 +2,21 @@
 
 use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
-use portcullis_model::{Mirror, UpstreamProtocol};
+use portcullis_model::{Mirror, PathMatch, UpstreamProtocol};
 
-use super::Site;
-use super::split::fraction;
+use super::{RouterSettings, Translate};
 use crate::listeners::connection_auth;
+use crate::routes::{Site, fraction};
 
 const MILLION: u64 = 1_000_000;
 
-pub(super) fn policy(mirror: &Mirror, site: &Site<'_>) -> RequestMirrorPolicy {
+impl Translate for &Mirror {
+    fn configure_router(&self, router: &mut RouterSettings, _path: &PathMatch, site: &Site<'_>) {
+        router.mirrors.push(policy(self, site));
+    }
+}
+
+fn policy(mirror: &Mirror, site: &Site<'_>) -> RequestMirrorPolicy {
     let share = mirror.share;
     let millionths = u64::from(share.numerator) * MILLION / u64::from(share.denominator.max(1));
     let numerator = u32::try_from(millionths.min(MILLION)).unwrap_or_default();

@@ -9,9 +9,29 @@ use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendA
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 use portcullis_model::HeaderModifier;
 
+use super::{HeaderSettings, Translate};
+
+/// RequestHeaderModifier.
+pub(super) struct RequestHeaders<'f>(pub(super) &'f HeaderModifier);
+
+/// ResponseHeaderModifier.
+pub(super) struct ResponseHeaders<'f>(pub(super) &'f HeaderModifier);
+
+impl Translate for RequestHeaders<'_> {
+    fn modify_headers(&self, headers: &mut HeaderSettings) {
+        headers.request.extend(self.0);
+    }
+}
+
+impl Translate for ResponseHeaders<'_> {
+    fn modify_headers(&self, headers: &mut HeaderSettings) {
+        headers.response.extend(self.0);
+    }
+}
+
 /// What filters come to, by name.
 #[derive(Clone, Debug, Default)]
-pub(super) struct HeaderChanges(BTreeMap<String, Change>);
+pub(crate) struct HeaderChanges(BTreeMap<String, Change>);
 
 #[derive(Clone, Debug, Default)]
 struct Change {
@@ -22,7 +42,7 @@ struct Change {
 
 impl HeaderChanges {
     /// Does more, after what is done already.
-    pub(super) fn extend(&mut self, modifier: &HeaderModifier) {
+    fn extend(&mut self, modifier: &HeaderModifier) {
         for (name, value) in &modifier.set {
             let values = vec![value.as_bytes().to_vec()];
             self.0.insert(name.as_str().to_owned(), Change { replaces: true, values });
@@ -36,19 +56,18 @@ impl HeaderChanges {
         }
     }
 
-    /// The last Host that the changes set, which Envoy has a place of its own for; it is none of the headers then.
-    pub(super) fn take_host(&mut self) -> Option<String> {
-        let host = self.0.remove("host")?.values.pop()?;
-        String::from_utf8(host).ok()
+    /// Leaves out Host, which Envoy does not allow among header changes.
+    pub(super) fn forget_host(&mut self) {
+        self.0.remove("host");
     }
 
     /// Values to add, in the order of names.
-    pub(super) fn to_add(&self) -> Vec<HeaderValueOption> {
+    pub(crate) fn to_add(&self) -> Vec<HeaderValueOption> {
         self.0.iter().flat_map(|(name, change)| additions(name, change)).collect()
     }
 
     /// Names to remove.
-    pub(super) fn to_remove(&self) -> Vec<String> {
+    pub(crate) fn to_remove(&self) -> Vec<String> {
         let removed = self.0.iter().filter(|(_, change)| change.replaces && change.values.is_empty());
         removed.map(|(name, _)| name.clone()).collect()
     }

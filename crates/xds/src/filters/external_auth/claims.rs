@@ -10,12 +10,12 @@ use envoy_types::pb::envoy::config::core::v3::HeaderValue;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
-use super::Step;
-use super::question::FIXED;
+use super::check::FIXED;
+use crate::filters::chain::SwitchedConfig;
 use crate::routes::formatted;
 
 /// Takes the claims out of a request.
-pub(super) fn before(auth: &ExternalAuth) -> Option<Step> {
+pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     let kept = shown(auth).flat_map(|name| {
         [Action::Remove(aside(name)), Action::Append(formatted(&aside(name), &value_of(name)))]
     });
@@ -28,7 +28,7 @@ pub(super) fn of_question(auth: &ExternalAuth) -> Vec<HeaderValue> {
 }
 
 /// Takes away what was kept aside.
-pub(super) fn after(auth: &ExternalAuth) -> Option<Step> {
+pub(super) fn after(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     mutation(shown(auth).map(|name| Action::Remove(aside(name))))
 }
 
@@ -53,8 +53,8 @@ fn value_of(name: &str) -> String {
     format!("%REQ({name})%")
 }
 
-fn mutation(actions: impl Iterator<Item = Action>) -> Option<Step> {
+fn mutation(actions: impl Iterator<Item = Action>) -> Option<SwitchedConfig> {
     let request_mutations: Vec<Mutation> = actions.map(|action| Mutation { action: Some(action) }).collect();
     (!request_mutations.is_empty())
-        .then(|| Step::mutating(Mutations { request_mutations, ..Mutations::default() }))
+        .then(|| super::header_mutation(Mutations { request_mutations, ..Mutations::default() }))
 }

@@ -1,0 +1,116 @@
+//! The model's HTTP filters as Envoy configuration, one module per filter.
+//!
+//! To add a filter, implement [`Translate`] for it in a new module and register it in [`translator`]. A filter becomes any of:
+//!
+//! - Envoy HTTP filters, which [`chain`] puts in the model's order;
+//! - settings of the router ([`RouterSettings`]);
+//! - additional routes.
+
+pub(crate) mod chain;
+pub(crate) mod cors;
+mod external_auth;
+mod headers;
+mod mirror;
+pub(crate) mod redirect;
+mod rewrite;
+
+use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
+use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
+use portcullis_model::{Filter, PathMatch, Rule};
+
+use crate::routes::Site;
+use crate::routes::shape::Route;
+use chain::EnvoyFilter;
+use headers::HeaderChanges;
+
+/// The translation of a filter.
+fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
+    match filter {
+        Filter::RequestHeaders(modifier) => Box::new(headers::RequestHeaders(modifier)),
+        Filter::ResponseHeaders(modifier) => Box::new(headers::ResponseHeaders(modifier)),
+        Filter::Rewrite(rewrite) => Box::new(rewrite),
+        Filter::Cors(cors) => Box::new(cors),
+        Filter::Mirror(mirror) => Box::new(mirror),
+        Filter::Auth(auth) => Box::new(auth),
+        Filter::Compression(_) => Box::new(Untranslated),
+    }
+}
+
+/// How one filter is configured in Envoy. A filter implements the methods that it needs.
+trait Translate {
+    /// The Envoy HTTP filters that implement it. `index` counts the rule's earlier filters of the same kind.
+    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &Site<'_>) -> Vec<EnvoyFilter> {
+        Vec::new()
+    }
+
+    /// Adds to the router's settings for requests that match `path`.
+    fn configure_router(&self, _router: &mut RouterSettings, _path: &PathMatch, _site: &Site<'_>) {}
+
+    /// Adds to the changes of request and response headers.
+    fn modify_headers(&self, _headers: &mut HeaderSettings) {}
+
+    /// Replaces the finished routes of one match of the rule.
+    fn expand_routes(&self, routes: Vec<Route>) -> Vec<Route> {
+        routes
+    }
+}
+
+/// The filters of a rule and then those of one of its backends, in the order in which the router applies them.
+fn of_router<'f>(rule: &'f Rule, backend: &'f [Filter]) -> impl Iterator<Item = &'f Filter> {
+    rule.filters.iter().chain(backend)
+}
+
+/// What filters set on a route's action. Envoy cannot vary these between the weighted clusters of one route.
+#[derive(Default)]
+pub(crate) struct RouterSettings {
+    pub(crate) path_rewrite: Option<RegexMatchAndSubstitute>,
+    pub(crate) mirrors: Vec<RequestMirrorPolicy>,
+}
+
+impl RouterSettings {
+    /// The settings for requests that match `path` and go to a backend with these filters.
+    pub(crate) fn new(rule: &Rule, backend: &[Filter], path: &PathMatch, site: &Site<'_>) -> RouterSettings {
+        let mut router = RouterSettings::default();
+        for filter in of_router(rule, backend) {
+            translator(filter).configure_router(&mut router, path, site);
+        }
+        router
+    }
+}
+
+/// The header changes of a route, or of one weighted cluster.
+#[derive(Default)]
+pub(crate) struct HeaderSettings {
+    pub(crate) request: HeaderChanges,
+    pub(crate) response: HeaderChanges,
+    /// The Host that the backend receives, if it is not the client's. Envoy has a separate field for it.
+    pub(crate) host: Option<String>,
+}
+
+impl HeaderSettings {
+    /// The changes for requests that go to a backend with these filters.
+    pub(crate) fn new(rule: &Rule, backend: &[Filter]) -> HeaderSettings {
+        let mut headers = HeaderSettings::default();
+        for filter in of_router(rule, backend) {
+            translator(filter).modify_headers(&mut headers);
+            headers.host = filter.host().map(str::to_owned).or(headers.host);
+        }
+        headers.request.forget_host();
+        headers
+    }
+}
+
+/// The routes of one match of a rule, after its filters have added theirs.
+pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
+    rule.filters.iter().fold(routes, |routes, filter| translator(filter).expand_routes(routes))
+}
+
+/// Whether a backend with these filters needs a route of its own, because they change the [`RouterSettings`].
+pub(crate) fn needs_own_route(backend: &[Filter]) -> bool {
+    backend.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
+}
+
+/// Compression, which no API sets yet.
+struct Untranslated;
+
+impl Translate for Untranslated {}

@@ -1,0 +1,80 @@
+//! ExternalAuth, as Envoy's `ext_authz` filter and the filters that prepare and clean up after its check request.
+
+mod check;
+mod claims;
+pub(super) mod denials;
+mod single_use;
+
+use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthzPerRoute;
+use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute, Mutations,
+};
+use portcullis_model::{Action, ExternalAuth, Rule};
+use sha2::{Digest, Sha256};
+
+use super::Translate;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use crate::routes::Site;
+use crate::values::any;
+
+/// Bytes of the configuration's digest in a filter name.
+const NAME_BYTES: usize = 8;
+
+/// What an ExternalAuth is attached to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    Listener,
+    Rule,
+}
+
+impl Translate for &ExternalAuth {
+    fn http_filters(&self, index: usize, rule: &Rule, site: &Site<'_>) -> Vec<EnvoyFilter> {
+        let mut filters = filters(self, index, Owner::Rule, site);
+        let forwards =
+            matches!(&rule.action, Action::Forward(to) if to.backends.iter().any(|one| one.weight > 0));
+        if rule.cors().is_some() && !forwards {
+            let (name, config) = (denials::NAME.to_owned(), denials::filter());
+            filters.push(EnvoyFilter { name, scope: Scope::VirtualHost, config });
+        }
+        filters
+    }
+}
+
+/// The filters for a listener's ExternalAuths, in order.
+pub(super) fn of_listener(auths: &[ExternalAuth], site: &Site<'_>) -> Vec<EnvoyFilter> {
+    auths.iter().enumerate().flat_map(|(index, auth)| filters(auth, index, Owner::Listener, site)).collect()
+}
+
+/// The filters for one ExternalAuth. Their names sort in running order, and are equal for rules with equal settings.
+fn filters(auth: &ExternalAuth, index: usize, owner: Owner, site: &Site<'_>) -> Vec<EnvoyFilter> {
+    let pooled = check::config(auth, site.cluster(&auth.cluster), owner);
+    let digest = Sha256::digest(any(&pooled).value);
+    let hex: String = digest.iter().take(NAME_BYTES).map(|byte| format!("{byte:02x}")).collect();
+    let (detection, checks) = if single_use::is_needed(auth) {
+        let unpooled = check::config(auth, site.single_use_cluster(&auth.cluster), owner);
+        (Some(single_use::detection()), single_use::split(pooled, unpooled).into())
+    } else {
+        (None, vec![pooled])
+    };
+    let disabled = |disabled| any(&ExtAuthzPerRoute { r#override: Some(Override::Disabled(disabled)) });
+    let checks = checks.iter().map(|check| SwitchedConfig {
+        config: any(check),
+        on: disabled(false),
+        off: Some(disabled(true)),
+    });
+    let parts = detection.into_iter().chain(claims::before(auth)).chain(checks).chain(claims::after(auth));
+    let owner = if owner == Owner::Listener { "listener" } else { "rule" };
+    let named = |(part, config)| EnvoyFilter {
+        name: format!("{owner}/{index:02}/{hex}/{part}"),
+        scope: Scope::VirtualHost,
+        config,
+    };
+    parts.enumerate().map(named).collect()
+}
+
+/// A filter that applies these header mutations on the routes that enable it.
+fn header_mutation(mutations: Mutations) -> SwitchedConfig {
+    let on = any(&HeaderMutationPerRoute { mutations: Some(mutations) });
+    SwitchedConfig { config: any(&HeaderMutation::default()), on, off: None }
+}
