@@ -26,7 +26,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Test-only crates.
-const TESTS: [&str; 7] = [
+const TESTS: [&str; 8] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
@@ -34,6 +34,7 @@ const TESTS: [&str; 7] = [
     "portcullis-golang",
     "portcullis-instructions",
     "portcullis-referee",
+    "portcullis-testkit",
 ];
 
 /// The maximum length of a source file.

@@ -234,16 +234,14 @@ impl fmt::Debug for Certificate {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, KeyPair};
+    use portcullis_testkit::{CertificateBuilder, KeyAlgorithm};
 
     use super::*;
     use crate::{CipherSuite, SignatureScheme, TlsOptions, TlsVersion};
 
-    fn pair(algorithm: &'static rcgen::SignatureAlgorithm) -> (String, String) {
-        let key = KeyPair::generate_for(algorithm).unwrap();
-        let certificate =
-            CertificateParams::new(vec!["a.test".to_owned()]).unwrap().self_signed(&key).unwrap();
-        (certificate.pem(), key.serialize_pem())
+    fn pair(algorithm: KeyAlgorithm) -> (String, String) {
+        let generated = CertificateBuilder::new(&["a.test"]).key(algorithm).self_signed();
+        (generated.certificate, generated.key)
     }
 
     fn parse(chain: &str, key: &str) -> Result<Certificate, CertificateError> {
@@ -253,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_chain_that_is_pasted_together_keeps_its_intermediate() {
-        let [(leaf, key), (middle, _)] = [(); 2].map(|()| pair(&rcgen::PKCS_ECDSA_P256_SHA256));
+        let [(leaf, key), (middle, _)] = [(); 2].map(|()| pair(KeyAlgorithm::P256));
         let clean = parse(&format!("{leaf}{middle}"), &key).unwrap();
         assert_eq!(clean.certified_key().cert.len(), 2);
         let all = format!("{}{}{middle}", key.trim_end(), leaf.trim_end());
@@ -263,7 +261,7 @@ mod tests {
 
     #[test]
     fn a_rejection_names_the_true_cause() {
-        let [(leaf, key), (other, other_key)] = [(); 2].map(|()| pair(&rcgen::PKCS_ECDSA_P256_SHA256));
+        let [(leaf, key), (other, other_key)] = [(); 2].map(|()| pair(KeyAlgorithm::P256));
         let cut = format!("{leaf}{}", &other[..100]);
         for (chain, key, expected) in [
             (&leaf, &other_key, CertificateError::KeyMismatch),
@@ -285,7 +283,7 @@ mod tests {
     /// Signatures are not verified here, so the version can be changed in place.
     #[test]
     fn a_certificate_of_version_1_belongs_to_its_key() {
-        let (leaf, key) = pair(&rcgen::PKCS_ECDSA_P256_SHA256);
+        let (leaf, key) = pair(KeyAlgorithm::P256);
         let v3 = parse(&leaf, &key).unwrap();
         let mut der = v3.certified_key().cert[0].to_vec();
         let version = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap() + 4;
@@ -300,9 +298,9 @@ mod tests {
             let (leaf, key) = pair(algorithm);
             parse(&leaf, &key).unwrap().key_type()
         };
-        assert_eq!(key_type(&rcgen::PKCS_ECDSA_P384_SHA384), KeyType::P384);
-        assert_eq!(key_type(&rcgen::PKCS_ECDSA_P521_SHA512), KeyType::P521);
-        assert_eq!(key_type(&rcgen::PKCS_ED25519), KeyType::Ed25519);
+        assert_eq!(key_type(KeyAlgorithm::P384), KeyType::P384);
+        assert_eq!(key_type(KeyAlgorithm::P521), KeyType::P521);
+        assert_eq!(key_type(KeyAlgorithm::Ed25519), KeyType::Ed25519);
         let usual = TlsOptions::default;
         let rsa_suite = || vec![CipherSuite::EcdheRsaAes128GcmSha256];
         let pkcs1 = || vec![SignatureScheme::RsaPkcs1Sha256];

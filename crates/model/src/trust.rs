@@ -181,7 +181,7 @@ impl fmt::Debug for CaSet {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+    use portcullis_testkit::{CertAndKey, CertificateBuilder};
 
     use super::*;
 
@@ -189,10 +189,8 @@ mod tests {
         Origin { kind: "ConfigMap".into(), namespace: "n".into(), name: "ca".into() }
     }
 
-    fn certificate(is_ca: IsCa) -> rcgen::Certificate {
-        let mut params = CertificateParams::new(vec!["a.test".to_owned()]).unwrap();
-        params.is_ca = is_ca;
-        params.self_signed(&KeyPair::generate().unwrap()).unwrap()
+    fn ca() -> CertAndKey {
+        CertificateBuilder::new(&["a.test"]).ca().self_signed()
     }
 
     fn parse(pem: &str) -> Result<CaBundle, CaError> {
@@ -201,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_bundle_is_good_as_a_whole_or_not_at_all() {
-        let good = certificate(IsCa::Ca(BasicConstraints::Unconstrained)).pem();
+        let good = ca().certificate;
         let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
         assert_eq!(parse("").unwrap_err(), CaError::NoCertificate);
         assert_eq!(parse("no PEM at all").unwrap_err(), CaError::NoCertificate);
@@ -212,25 +210,25 @@ mod tests {
 
     #[test]
     fn a_bundle_that_is_pasted_together_keeps_every_ca() {
-        let [one, two] = [(); 2].map(|()| certificate(IsCa::Ca(BasicConstraints::Unconstrained)));
-        let bundle = parse(&format!("\u{feff}{}{}", one.pem().trim_end(), two.pem())).unwrap();
-        assert_eq!(bundle.certificates().collect::<Vec<_>>(), [one.der(), two.der()]);
-        let binary = CaBundle::parse(origin(), one.der()).unwrap_err();
+        let [one, two] = [(); 2].map(|()| ca());
+        let bundle = parse(&format!("\u{feff}{}{}", one.certificate.trim_end(), two.certificate)).unwrap();
+        assert_eq!(bundle.certificates().collect::<Vec<_>>(), [&one.der, &two.der]);
+        let binary = CaBundle::parse(origin(), &one.der).unwrap_err();
         assert_eq!(binary, CaError::NotCertificate(PemMistake::Binary));
     }
 
     /// RFC 5280 §4.2.1.9: a certificate that is no authority must not vouch for others.
     #[test]
     fn a_leaf_names_itself_alone() {
-        let leaf = certificate(IsCa::NoCa);
-        let authority = certificate(IsCa::Ca(BasicConstraints::Unconstrained));
-        let bundle = Arc::new(parse(&format!("{}{}", leaf.pem(), authority.pem())).unwrap());
+        let leaf = CertAndKey::self_signed(&["a.test"]);
+        let authority = ca();
+        let bundle = Arc::new(parse(&format!("{}{}", leaf.certificate, authority.certificate)).unwrap());
         let set = CaSet::new(vec![bundle]).unwrap();
         assert_eq!(set.roots().len(), 1);
-        assert_eq!(set.authorities().collect::<Vec<_>>(), [authority.der()]);
-        assert!(set.names_itself(leaf.der(), 1_750_000_000));
-        assert!(!set.names_itself(leaf.der(), i64::MAX), "no certificate is valid for ever");
-        assert!(!set.names_itself(certificate(IsCa::NoCa).der(), 1_750_000_000));
+        assert_eq!(set.authorities().collect::<Vec<_>>(), [&authority.der]);
+        assert!(set.names_itself(&leaf.der, 1_750_000_000));
+        assert!(!set.names_itself(&leaf.der, i64::MAX), "no certificate is valid for ever");
+        assert!(!set.names_itself(&CertAndKey::self_signed(&["a.test"]).der, 1_750_000_000));
         assert!(CaSet::new(Vec::new()).is_none());
     }
 }

@@ -95,17 +95,12 @@ fn meets(name: &str, expected: &HostPattern) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, KeyPair, SanType};
+    use portcullis_testkit::CertificateBuilder;
 
     use super::*;
 
     fn certificate(dns: &[&str], uris: &[&str]) -> Vec<u8> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name.push(rcgen::DnType::CommonName, "cn.test");
-        let dns = dns.iter().map(|name| SanType::DnsName((*name).try_into().unwrap()));
-        let uris = uris.iter().map(|uri| SanType::URI((*uri).try_into().unwrap()));
-        params.subject_alt_names = dns.chain(uris).collect();
-        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+        CertificateBuilder::new(dns).uris(uris).common_name("cn.test").self_signed().der.to_vec()
     }
 
     fn dns(name: &str) -> SubjectName {

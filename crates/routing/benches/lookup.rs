@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portcullis_model::{
-    Action, Age, Failure, FailureReason, HeaderName, HeaderValue, HostPattern, Listener, ListenerFilters,
-    ListenerId, ListenerProtocol, Match, Origin, PathMatch, Pattern, Port, Route, RouteOrder, Rule, RuleId,
-    Timeouts,
+    Action, Age, Failure, FailureReason, HeaderName, HeaderValue, HostPattern, Match, Origin, PathMatch,
+    Pattern, Port, Route, Rule, RuleId, Timeouts,
 };
 use portcullis_routing::{Authority, PortTable, Request, Scheme, canonical_path};
+use portcullis_testkit::ListenerBuilder;
 
 const ROUNDS: usize = 15;
 const REQUESTS: usize = 20_000;
@@ -138,23 +138,5 @@ fn route(number: usize, host: &str, path: PathMatch) -> Arc<Route> {
 
 fn port(routes: Vec<Arc<Route>>) -> Port {
     let gateway = Origin { kind: "Gateway".into(), namespace: "default".into(), name: "gw".into() };
-    let id = ListenerId { gateway: gateway.clone(), owner: gateway, name: "web".into() };
-    let hostname = HostPattern::Any;
-    Port {
-        listeners: vec![Arc::new(Listener {
-            id,
-            port: 80,
-            hostname,
-            protocol: ListenerProtocol::Http,
-            filters: ListenerFilters::default(),
-            client_certificate: None,
-            backend_tls: None,
-            route_order: RouteOrder::default(),
-            access_logs: Arc::default(),
-            tuning: Arc::default(),
-            routes: routes.into(),
-            grpc_routes: Default::default(),
-        })]
-        .into(),
-    }
+    Port { listeners: vec![ListenerBuilder::new(gateway, "web").routes(routes).build()].into() }
 }

@@ -172,7 +172,8 @@ fn first<'t, P: Table, H: HeaderSource + ?Sized>(
 
 #[cfg(test)]
 mod tests {
-    use portcullis_model::{Age, ListenerFilters, ListenerId, ListenerProtocol, Origin, RouteOrder};
+    use portcullis_model::{Age, Origin};
+    use portcullis_testkit::ListenerBuilder;
 
     use super::*;
 
@@ -181,22 +182,7 @@ mod tests {
     }
 
     fn listener(port: u16, routes: Vec<Arc<Route>>) -> Arc<Listener> {
-        let id = ListenerId { gateway: origin("Gateway"), owner: origin("Gateway"), name: "web".into() };
-        let (hostname, protocol) = (HostPattern::Any, ListenerProtocol::Http);
-        Arc::new(Listener {
-            id,
-            port,
-            hostname,
-            protocol,
-            filters: ListenerFilters::default(),
-            client_certificate: None,
-            backend_tls: None,
-            route_order: RouteOrder::default(),
-            access_logs: Arc::default(),
-            tuning: Arc::default(),
-            routes: routes.into(),
-            grpc_routes: Default::default(),
-        })
+        ListenerBuilder::new(origin("Gateway"), "web").port(port).routes(routes).build()
     }
 
     /// Memory follows what is there: a hostname whose last route goes leaves nothing.

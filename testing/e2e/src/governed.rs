@@ -3,8 +3,8 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
+use portcullis_testkit::wait_for;
 use tempfile::TempDir;
 
 use crate::{Portcullis, files, http, ports};
@@ -75,14 +75,9 @@ impl Governed {
 
     /// Metrics once a line of theirs is there: workers tell what they count a little later.
     pub fn metrics_with(&self, wanted: &str) -> String {
-        let end = Instant::now() + Duration::from_secs(30);
-        loop {
+        wait_for(wanted, || {
             let metrics = self.metrics();
-            if metrics.contains(wanted) {
-                return metrics;
-            }
-            assert!(Instant::now() < end, "{wanted} is not in {metrics}");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            if metrics.contains(wanted) { Ok(metrics) } else { Err(metrics) }
+        })
     }
 }

@@ -10,21 +10,17 @@
     reason = "a test fails by panicking"
 )]
 
-pub mod backend;
-pub mod certificates;
 pub mod collector;
 pub mod files;
 pub mod governed;
 pub mod http;
 pub mod manifests;
-pub mod ports;
 pub mod program;
 pub mod transcript;
 pub mod translated;
 pub mod verdict;
 
-pub use backend::Backend;
-pub use certificates::{Authority, Pair};
 pub use collector::{Collector, Told};
+pub use portcullis_testkit::{Backend, CertAndKey, TestCa, ports};
 pub use program::Portcullis;
 pub use verdict::Verdict;

@@ -44,26 +44,14 @@ fn followed(before: &Port, changes: &[ListenerChange]) -> Option<Port> {
 
 #[cfg(test)]
 mod tests {
-    use portcullis_model::{HostPattern, ListenerId, ListenerProtocol, Origin, SharedList};
+    use portcullis_model::{ListenerProtocol, Origin};
+    use portcullis_testkit::ListenerBuilder;
 
     use super::*;
 
     fn listener(name: usize, protocol: ListenerProtocol) -> Arc<Listener> {
         let gateway = Origin { kind: "Gateway".into(), namespace: "n".into(), name: "gw".into() };
-        Arc::new(Listener {
-            id: ListenerId { gateway: gateway.clone(), owner: gateway, name: name.to_string().into() },
-            port: 443,
-            hostname: HostPattern::Any,
-            protocol,
-            filters: Default::default(),
-            client_certificate: None,
-            backend_tls: None,
-            route_order: Default::default(),
-            access_logs: Arc::default(),
-            tuning: Arc::default(),
-            routes: SharedList::new(),
-            grpc_routes: SharedList::new(),
-        })
+        ListenerBuilder::new(gateway, &name.to_string()).port(443).protocol(protocol).build()
     }
 
     /// From any port of three listeners to any other.

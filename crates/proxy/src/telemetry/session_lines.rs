@@ -48,11 +48,9 @@ pub(super) fn json(record: &SessionRecord) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
-    use portcullis_model::{
-        HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Origin, RouteOrder,
-    };
+    use portcullis_model::{ListenerProtocol, Origin};
+    use portcullis_testkit::ListenerBuilder;
 
     use super::*;
     use crate::reason::Reason;
@@ -60,23 +58,9 @@ mod tests {
 
     fn record() -> SessionRecord {
         let gateway = Origin { kind: "Gateway".into(), namespace: "n".into(), name: "g".into() };
-        let id = ListenerId { gateway: gateway.clone(), owner: gateway, name: "tls".into() };
-        let (hostname, protocol) = (HostPattern::Any, ListenerProtocol::TlsPassthrough(Vec::new()));
-        let listener = Listener {
-            id,
-            port: 443,
-            hostname,
-            protocol,
-            filters: ListenerFilters::default(),
-            client_certificate: None,
-            backend_tls: None,
-            route_order: RouteOrder::default(),
-            access_logs: Arc::default(),
-            tuning: Arc::default(),
-            routes: Default::default(),
-            grpc_routes: Default::default(),
-        };
-        let mut record = SessionRecord::new(Session::Tls, ([192, 0, 2, 1], 5000).into(), Arc::new(listener));
+        let protocol = ListenerProtocol::TlsPassthrough(Vec::new());
+        let listener = ListenerBuilder::new(gateway, "tls").port(443).protocol(protocol).build();
+        let mut record = SessionRecord::new(Session::Tls, ([192, 0, 2, 1], 5000).into(), listener);
         record.server_name = Some("a\u{1b}\n\"b".into());
         record.reason = Reason::NoRule;
         record

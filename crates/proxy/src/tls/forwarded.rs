@@ -45,22 +45,18 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, DnType, KeyPair, SanType};
+    use portcullis_testkit::CertificateBuilder;
 
     use super::*;
 
     #[test]
     fn an_element_is_one_line_whatever_the_certificate_says() {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = rcgen::DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, "a \"b\",\r\nX-Evil: 1 ü");
-        params.subject_alt_names = vec![
-            SanType::URI("spiffe://one.test/web".try_into().unwrap()),
-            SanType::URI("x:a;b=c".try_into().unwrap()),
-            SanType::DnsName("a.test".try_into().unwrap()),
-        ];
-        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        let text = String::from_utf8(element(certificate.der())).unwrap();
+        let certificate = CertificateBuilder::new(&[])
+            .common_name("a \"b\",\r\nX-Evil: 1 ü")
+            .uris(&["spiffe://one.test/web", "x:a;b=c"])
+            .dns_names(&["a.test"])
+            .self_signed();
+        let text = String::from_utf8(element(&certificate.der)).unwrap();
         let (hash, rest) = text.split_once(';').unwrap();
         assert_eq!(hash.len(), "Hash=".len() + 64);
         assert_eq!(

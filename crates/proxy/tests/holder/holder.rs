@@ -5,10 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
-use portcullis_model::{
-    BindAddress, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Model, Origin, Port,
-    RouteOrder,
-};
+use portcullis_model::{BindAddress, Model, Port};
+use portcullis_testkit::model::{ListenerBuilder, origin};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Set in the other process.
@@ -76,23 +74,9 @@ pub(crate) fn hold() {
 
 /// One HTTP listener without routes, which responds with 404.
 pub(crate) fn model() -> Arc<Model> {
-    let gateway = Origin { kind: "Gateway".into(), namespace: "default".into(), name: "gateway".into() };
-    let listener = Listener {
-        id: ListenerId { gateway: gateway.clone(), owner: gateway, name: "http".into() },
-        port: 80,
-        hostname: HostPattern::Any,
-        protocol: ListenerProtocol::Http,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: Default::default(),
-        grpc_routes: Default::default(),
-    };
+    let listener = ListenerBuilder::new(origin("Gateway", "gateway"), "http").build();
     let mut model = Model::default();
     let address = BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 0);
-    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)].into() }));
+    model.ports.insert(address, Arc::new(Port { listeners: vec![listener].into() }));
     Arc::new(model)
 }

@@ -24,21 +24,10 @@ use portcullis_proxy::{Drain, Estate, Inherited, Limits, Proxy, ProxyHandle, Pro
 pub(crate) use backend::{Backend, fields};
 pub(crate) use client::Client;
 pub(crate) use model::{Gateway, Rules};
+pub(crate) use portcullis_testkit::eventually;
 
 /// How long a test waits for what must happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
-
-/// What comes to be in time, and is not announced.
-pub(crate) fn eventually<T>(mut look: impl FnMut() -> Option<T>) -> T {
-    let until = std::time::Instant::now() + PATIENCE;
-    loop {
-        match look() {
-            Some(found) => return found,
-            None => assert!(std::time::Instant::now() < until, "it does not come to be"),
-        }
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
 
 /// The status and body of a response of the admin address.
 pub(crate) fn admin(address: SocketAddr, path: &str) -> (u16, String) {

@@ -4,6 +4,7 @@ use std::io::Read;
 use std::sync::{Arc, Mutex};
 
 use portcullis_model::{Alpn, Curve, ListenerProtocol, TlsOptions, TlsVersion};
+use portcullis_testkit::KeyAlgorithm;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     ClientSessionMemoryCache, ClientSessionStore, Resumption, Tls12ClientSessionValue,
@@ -164,9 +165,9 @@ fn a_listener_without_a_certificate_fails_its_handshakes_and_keeps_its_host() {
 fn the_certificate_fits_the_name_and_then_the_client() {
     use rustls::SignatureScheme as Scheme;
     let authority = Authority::new();
-    let rsa = authority.issue(&["a.test"], &rcgen::PKCS_RSA_SHA256);
-    let ecdsa = authority.issue(&["a.test"], &rcgen::PKCS_ECDSA_P256_SHA256);
-    let other = authority.issue(&["b.test"], &rcgen::PKCS_ECDSA_P256_SHA256);
+    let rsa = authority.issue(&["a.test"], KeyAlgorithm::Rsa2048);
+    let ecdsa = authority.issue(&["a.test"], KeyAlgorithm::P256);
+    let other = authority.issue(&["b.test"], KeyAlgorithm::P256);
     let der = |certificate: &Arc<portcullis_model::Certificate>| certificate.certified_key().cert[0].to_vec();
     let protocol = https(vec![other.clone(), rsa.clone(), ecdsa.clone()], TlsOptions::default());
     let running = Running::start(&Gateway::new().listener("", protocol, Rules::new()));
@@ -207,7 +208,7 @@ fn the_group_is_chosen_in_our_order() {
 #[test]
 fn versions_and_curves_follow_the_options() {
     let authority = Authority::new();
-    let certificate = authority.issue(&["a.test"], &rcgen::PKCS_ECDSA_P256_SHA256);
+    let certificate = authority.issue(&["a.test"], KeyAlgorithm::P256);
     let old =
         TlsOptions { max_version: TlsVersion::V1_2, curves: vec![Curve::P384], ..TlsOptions::default() };
     let protocol = https(vec![certificate.clone()], old);
@@ -222,7 +223,7 @@ fn versions_and_curves_follow_the_options() {
 fn one_application_protocol_binds_clients_that_name_none() {
     let backend = Backend::named("web");
     let authority = Authority::new();
-    let certificate = authority.issue(&["a.test"], &rcgen::PKCS_ECDSA_P256_SHA256);
+    let certificate = authority.issue(&["a.test"], KeyAlgorithm::P256);
     for (alpn, serves_http1) in [(Alpn::H2, false), (Alpn::Http11, true)] {
         let options = TlsOptions { alpn: vec![alpn], ..TlsOptions::default() };
         let protocol = https(vec![certificate.clone()], options);

@@ -9,6 +9,7 @@ use portcullis_store::{
     AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Refusal, Report, ReportKey,
     Transport,
 };
+use portcullis_testkit::CertificateBuilder;
 use serde_json::{Map, Value, json};
 
 /// The class of every Gateway that names none, and the address of every Gateway that asks for none.
@@ -276,16 +277,16 @@ fn certificate(names: &str, until: Option<&str>) -> (String, String) {
     let mut made = MADE.get_or_init(Mutex::default).lock().unwrap();
     let make = || {
         let list: Vec<String> = serde_json::from_str(names).unwrap();
-        let mut parameters = rcgen::CertificateParams::new(list).unwrap();
+        let mut builder = CertificateBuilder::new(&list.iter().map(String::as_str).collect::<Vec<_>>());
         if let Some(until) = until {
             let mut parts = until.split('-').map(|part| part.parse::<u16>().unwrap());
             let mut part = || parts.next().unwrap();
             let (year, month, day) = (part(), part(), part());
             let (month, day) = (u8::try_from(month).unwrap(), u8::try_from(day).unwrap());
-            parameters.not_after = rcgen::date_time_ymd(i32::from(year), month, day);
+            builder = builder.not_after(i32::from(year), month, day);
         }
-        let key = rcgen::KeyPair::generate().unwrap();
-        (parameters.self_signed(&key).unwrap().pem(), key.serialize_pem())
+        let generated = builder.self_signed();
+        (generated.certificate, generated.key)
     };
     made.entry(format!("{names} {until:?}")).or_insert_with(make).clone()
 }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use portcullis_model::{
     Action, Age, Failure, FailureReason, HeaderMatch, HeaderName, HeaderValue, HostPattern, Listener,
-    ListenerFilters, ListenerId, ListenerProtocol, Match, Origin, PathMatch, Pattern, Port, QueryMatch,
-    Route, RouteOrder, Rule, RuleId, Timeouts, ValueMatch,
+    ListenerProtocol, Match, Origin, PathMatch, Pattern, Port, QueryMatch, Route, Rule, RuleId, Timeouts,
+    ValueMatch,
 };
 use portcullis_routing::{Authority, ListenerTable, PortTable, Request, Traced, canonical_path};
+use portcullis_testkit::ListenerBuilder;
 
 pub(crate) type Headers = Vec<(HeaderName, HeaderValue)>;
 
@@ -95,22 +96,7 @@ pub(crate) fn listener_of(
     routes: Vec<Arc<Route>>,
 ) -> Arc<Listener> {
     let gateway = origin("Gateway", "gw");
-    let id = ListenerId { gateway: gateway.clone(), owner: gateway, name: name.into() };
-    let hostname = HostPattern::parse(hostname);
-    Arc::new(Listener {
-        id,
-        port: 80,
-        hostname,
-        protocol,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: routes.into(),
-        grpc_routes: Default::default(),
-    })
+    ListenerBuilder::new(gateway, name).hostname(hostname).protocol(protocol).routes(routes).build()
 }
 
 pub(crate) fn listener(routes: Vec<Route>) -> Arc<Listener> {

@@ -11,8 +11,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
-use portcullis_e2e::{Authority, Portcullis, http, ports};
-use rcgen::SignatureAlgorithm;
+use portcullis_e2e::{Portcullis, TestCa, http, ports};
+use portcullis_testkit::KeyAlgorithm;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::server::Acceptor;
@@ -34,7 +34,7 @@ struct Offered {
 
 impl Offered {
     /// What a ClientHello says to a server with a key of this kind; nothing if it is none.
-    fn read(bytes: &[u8], algorithm: &'static SignatureAlgorithm) -> Option<Offered> {
+    fn read(bytes: &[u8], algorithm: KeyAlgorithm) -> Option<Offered> {
         let accepted = || {
             let mut acceptor = Acceptor::default();
             acceptor.read_tls(&mut &*bytes).ok()?;
@@ -64,11 +64,8 @@ impl Offered {
 }
 
 /// A server of one version.
-fn server(
-    version: &'static SupportedProtocolVersion,
-    algorithm: &'static SignatureAlgorithm,
-) -> Arc<ServerConfig> {
-    let pair = Authority::default().issue_signing(&["app.test"], algorithm);
+fn server(version: &'static SupportedProtocolVersion, algorithm: KeyAlgorithm) -> Arc<ServerConfig> {
+    let pair = TestCa::default().issue_with_key(&["app.test"], algorithm);
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
     let mut config = ServerConfig::builder_with_protocol_versions(&[version])
         .with_no_client_auth()
@@ -79,7 +76,7 @@ fn server(
 }
 
 /// A backend that notes what it is offered and goes away.
-fn backend(algorithm: &'static SignatureAlgorithm) -> (u16, Receiver<Offered>) {
+fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     let (tell, told) = channel();
@@ -98,11 +95,11 @@ fn backend(algorithm: &'static SignatureAlgorithm) -> (u16, Receiver<Offered>) {
     (port, told)
 }
 
-fn offered(settings: &str, algorithm: &'static SignatureAlgorithm, arguments: &[&str]) -> Offered {
+fn offered(settings: &str, algorithm: KeyAlgorithm, arguments: &[&str]) -> Offered {
     let (backend, told) = backend(algorithm);
     let folder = tempfile::tempdir().unwrap();
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
-    let authority = Authority::default().pem().replace('\n', "\n    ");
+    let authority = TestCa::default().pem().replace('\n', "\n    ");
     let resources = RESOURCES
         .replace("SETTINGS", settings)
         .replace("AUTHORITY", &authority)
@@ -123,7 +120,7 @@ fn is_of_tls13(suite: CipherSuite) -> bool {
 fn check(arguments: &[&str]) {
     let newest = offered(
         "{minVersion: '1.3', alpnProtocols: [http/1.1], ecdhCurves: [P-384], signatureAlgorithms: [ecdsa_secp384r1_sha384]}",
-        &rcgen::PKCS_ECDSA_P384_SHA384,
+        KeyAlgorithm::P384,
         arguments,
     );
     assert_eq!((&*newest.versions, &*newest.alpn), (&["1.3"][..], &["http/1.1".to_owned()][..]));
@@ -132,7 +129,7 @@ fn check(arguments: &[&str]) {
 
     let older = offered(
         "{maxVersion: '1.2', ciphers: [ECDHE-RSA-AES128-GCM-SHA256]}",
-        &rcgen::PKCS_RSA_SHA256,
+        KeyAlgorithm::Rsa2048,
         arguments,
     );
     assert_eq!(older.versions, ["1.2"]);

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::program::{binary, output};
 use portcullis_e2e::{Portcullis, files, http, manifests, ports};
+use portcullis_testkit::{backend, wait_for};
 
 fn resources(port: u16, settings: &str) -> String {
     format!(
@@ -134,8 +135,6 @@ fn an_answer_of_an_envoy_that_ends_is_followed_by_the_close() {
 
 /// A backend that answers; to `/slow` only when it may, and after it has said that it was asked. Returns its port.
 fn waiting_backend(asked: Sender<()>, may_answer: Receiver<()>) -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
     let (slow, waits) = mpsc::channel::<TcpStream>();
     thread::spawn(move || {
         while let Ok(mut stream) = waits.recv() {
@@ -145,13 +144,7 @@ fn waiting_backend(asked: Sender<()>, may_answer: Receiver<()>) -> u16 {
             }
         }
     });
-    thread::spawn(move || {
-        for stream in listener.incoming().map_while(Result::ok) {
-            let slow = slow.clone();
-            thread::spawn(move || serve(stream, &slow));
-        }
-    });
-    port
+    backend::spawn(move |stream| serve(stream, &slow)).port()
 }
 
 const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
@@ -204,12 +197,8 @@ fn logging(format: &str, paths: &[&str], arguments: &str) -> String {
 }
 
 fn await_status(port: u16, path: &str, status: u16) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !http::get((Ipv4Addr::LOCALHOST, port).into(), "a.test", path).is_ok_and(|got| got.status == status)
-    {
-        assert!(Instant::now() < end, "no {status}");
-        thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
-    }
+    let get = || http::get((Ipv4Addr::LOCALHOST, port).into(), "a.test", path);
+    wait_for(&format!("status {status}"), || get().is_ok_and(|response| response.status == status));
 }
 
 /// Nobody reads the FIFOs of Envoy's log and access log, nor standard output, which gets ten times what a pipe holds.

@@ -3,11 +3,11 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portcullis_e2e::files::replace;
-use portcullis_e2e::{Authority, Backend, Portcullis, http, manifests, ports};
+use portcullis_e2e::{Backend, Portcullis, TestCa, http, manifests, ports};
+use portcullis_testkit::wait_within;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
@@ -85,23 +85,23 @@ impl World {
     }
 
     /// Waits until paths are answered with these statuses, all at once.
-    fn eventually<const N: usize>(&self, expected: [(&str, u16); N]) {
-        let end = Instant::now() + PATIENCE;
-        let answers = || expected.map(|(path, _)| (path, self.status(path)));
-        while answers() != expected {
-            assert!(Instant::now() < end, "{:?} instead of {expected:?}", answers());
-            sleep(Duration::from_millis(5)); // that an Envoy has taken something is nobody's event here
-        }
+    fn wait_for_statuses<const N: usize>(&self, expected: [(&str, u16); N]) {
+        wait_within(PATIENCE, &format!("statuses {expected:?}"), || {
+            let statuses = expected.map(|(path, _)| (path, self.status(path)));
+            if statuses == expected { Ok(()) } else { Err(format!("{statuses:?}")) }
+        });
     }
 
     /// Waits for a line of the log that has all of these in it.
     fn logged(&self, parts: &[&str]) {
-        let end = Instant::now() + PATIENCE;
-        let log = || fs::read_to_string(&self.log).unwrap();
-        while !log().lines().any(|line| parts.iter().all(|part| line.contains(part))) {
-            assert!(Instant::now() < end, "no line with {parts:?}: {}", log());
-            sleep(Duration::from_millis(5));
-        }
+        wait_within(PATIENCE, &format!("a log line with {parts:?}"), || {
+            let log = fs::read_to_string(&self.log).unwrap();
+            if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) {
+                Ok(())
+            } else {
+                Err(log)
+            }
+        });
     }
 }
 
@@ -139,20 +139,20 @@ fn mended() -> String {
 #[test]
 fn a_refused_rule_is_dropped_alone() {
     let Some(world) = World::start(&[("other.yaml", route("other", [&prefix("/one")]))]) else { return };
-    world.eventually([("/one", 200), ("/beside", 404)]);
+    world.wait_for_statuses([("/one", 200), ("/beside", 404)]);
     world.write("poisoned.yaml", &poisoned());
     let dropped = [("/beside", 200), ("/plain", 500), ("/large/abab", 500)];
-    world.eventually(dropped);
+    world.wait_for_statuses(dropped);
     world.write("other.yaml", &route("other", [&prefix("/two"), &expression("/small/[0-9]")]));
-    world.eventually([("/one", 404), ("/two", 200), ("/small/7", 200)]);
-    world.eventually(dropped);
+    world.wait_for_statuses([("/one", 404), ("/two", 200), ("/small/7", 200)]);
+    world.wait_for_statuses(dropped);
     world.logged(&["HTTPRoute/default/poisoned", "rule 1", "max program size", LARGE]);
 
     let world = world.run().unwrap();
-    world.eventually(dropped);
-    world.eventually([("/two", 200), ("/small/7", 200)]);
+    world.wait_for_statuses(dropped);
+    world.wait_for_statuses([("/two", 200), ("/small/7", 200)]);
     world.write("poisoned.yaml", &mended());
-    world.eventually([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
+    world.wait_for_statuses([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
 }
 
 /// A filter that this Envoy rejects, for it has a large expression of our own.
@@ -166,29 +166,29 @@ fn a_dropped_rule_does_not_fall_through() {
     let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
     let anywhere = expression(".*(a|b){40}");
     world.write("dropped.yaml", &route("dropped", [&format!("{}, {anywhere}", expression(LARGE))]));
-    world.eventually([("/large/ab", 500), ("/largest", 200), ("/", 200)]);
+    world.wait_for_statuses([("/large/ab", 500), ("/largest", 200), ("/", 200)]);
     let protected =
         route("dropped", [&anywhere]).replace("backendRefs", &format!("filters: [{AUTH}], backendRefs"));
     world.write("dropped.yaml", &protected);
-    world.eventually([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
+    world.wait_for_statuses([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
 }
 
 /// No rule is at fault, so Envoy would keep the table that it has, in which nobody is asked.
 #[test]
 fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
     let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
-    world.eventually([("/", 200)]);
+    world.wait_for_statuses([("/", 200)]);
     world.write_gateway("", &format!(", filters: {{requests: [{AUTH}]}}"));
-    world.eventually([("/", 500)]);
+    world.wait_for_statuses([("/", 500)]);
     world.logged(&["Gateway/default/web", "max program size"]);
     world.write_gateway("", "");
-    world.eventually([("/", 200)]);
+    world.wait_for_statuses([("/", 200)]);
 }
 
 /// Envoy would keep the listener that it has, which speaks TLS 1.2. The other hostname of the port goes on.
 #[test]
 fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
-    let (authority, port) = (Authority::default(), ports::free());
+    let (authority, port) = (TestCa::default(), ports::free());
     let secret = authority.issue(&["a.test", "b.test"]).secret("c");
     let files = [("open.yaml", route("open", [&prefix("/")])), ("secret.yaml", secret)];
     let Some(world) = World::start(&files) else { return };
@@ -204,19 +204,21 @@ fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
         Some(http::Connection::over(StreamOwned::new(tls, stream)).get(name, "/").ok()?.status)
     };
-    let eventually = |expected: [Option<u16>; 2]| {
-        let end = Instant::now() + PATIENCE;
-        while ["a.test", "b.test"].map(status) != expected {
-            assert!(Instant::now() < end, "not {expected:?}: {}", fs::read_to_string(&world.log).unwrap());
-            sleep(Duration::from_millis(5));
-        }
+    let wait_for_statuses = |expected: [Option<u16>; 2]| {
+        wait_within(PATIENCE, &format!("statuses {expected:?}"), || {
+            if ["a.test", "b.test"].map(status) == expected {
+                Ok(())
+            } else {
+                Err(fs::read_to_string(&world.log).unwrap())
+            }
+        });
     };
     world.write_gateway("", &listeners("TLSv1_2"));
-    eventually([Some(200), Some(200)]);
+    wait_for_statuses([Some(200), Some(200)]);
     world.write_gateway("telemetry: {metrics: {enableGRPCStats: true}}", &listeners("TLSv1_3"));
-    eventually([None, Some(200)]);
+    wait_for_statuses([None, Some(200)]);
     world.write_gateway("", &listeners("TLSv1_3"));
-    eventually([Some(200), Some(200)]);
+    wait_for_statuses([Some(200), Some(200)]);
 }
 
 /// Files that cannot be opened are left out one by one, from the start; a condition that does not parse costs all logs.
@@ -233,11 +235,11 @@ fn an_access_log_that_envoy_rejects_closes_no_port() {
     };
     world.write_gateway(&logging(&["/nonexistent/one", good.to_str().unwrap(), "/nonexistent/two"], ""), "");
     let world = world.run().unwrap();
-    world.eventually([("/", 200)]);
+    world.wait_for_statuses([("/", 200)]);
     world.logged(&["Refused=True", "without an access log", "/nonexistent/one", "/nonexistent/two"]);
     assert!(good.exists());
     world.write_gateway(&logging(&[good.to_str().unwrap()], "'a ++ ('"), "");
     let world = world.run().unwrap();
-    world.eventually([("/", 200)]);
+    world.wait_for_statuses([("/", 200)]);
     world.logged(&["Refused=True", "without an access log", "a ++ ("]);
 }

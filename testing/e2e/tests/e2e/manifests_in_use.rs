@@ -3,14 +3,14 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use portcullis_e2e::certificates::Authority;
 use portcullis_e2e::files::replace;
 use portcullis_e2e::http::{self, Connection};
 use portcullis_e2e::{Backend, Portcullis, manifests, ports, program};
+use portcullis_testkit::TestCa;
+use portcullis_testkit::{KeyAlgorithm, wait_for};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
@@ -47,12 +47,14 @@ impl Folder {
     }
 
     fn await_log(&self, text: &str) {
-        let end = Instant::now() + Duration::from_secs(20);
-        let log = || fs::read_to_string(self.0.path().join("log")).unwrap();
-        while !log().lines().any(|line| line.contains("WARN") && line.contains(text)) {
-            assert!(Instant::now() < end, "no warning with {text:?}: {}", log());
-            std::thread::sleep(Duration::from_millis(5)); // a line in a file is no event
-        }
+        wait_for(&format!("a warning with {text:?}"), || {
+            let log = fs::read_to_string(self.0.path().join("log")).unwrap();
+            if log.lines().any(|line| line.contains("WARN") && line.contains(text)) {
+                Ok(())
+            } else {
+                Err(log)
+            }
+        });
     }
 
     /// The exit code and JSON output of a command that takes the folder as its last argument.
@@ -125,7 +127,7 @@ spec:
 
 #[test]
 fn a_tcp_route_is_served_behind_terminated_tls_with_a_chain_that_was_pasted_together() {
-    let (backend, authority) = (Backend::named("a"), Authority::default());
+    let (backend, authority) = (Backend::named("a"), TestCa::default());
     let pair = authority.issue(&["a.test", "127.0.0.1"]);
     let chain = format!("\u{feff}{}{}", pair.certificate.trim_end(), authority.pem());
     for engine in engines() {
@@ -154,7 +156,7 @@ fn a_tcp_route_is_served_behind_terminated_tls_with_a_chain_that_was_pasted_toge
 
 #[test]
 fn a_p521_certificate_is_rejected_with_its_cause() {
-    let pair = Authority::default().issue_signing(&["a.test"], &rcgen::PKCS_ECDSA_P521_SHA512);
+    let pair = TestCa::default().issue_with_key(&["a.test"], KeyAlgorithm::P521);
     let gateway = manifests::gateway(
         "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: site}]}}",
     );

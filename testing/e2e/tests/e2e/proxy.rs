@@ -6,10 +6,11 @@ mod home;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::SystemTime;
 
 use portcullis_e2e::{Backend, Portcullis, http, manifests, ports};
 use portcullis_fleet::authority::Authority;
+use portcullis_testkit::wait_for;
 use portcullis_xds::{Event, Held, RefusalReason, ResourceType};
 
 use controller::Controller;
@@ -17,18 +18,6 @@ use home::Home;
 
 /// Whose proxies are tested.
 const FLEET: &str = "default/web";
-
-/// Waits until something that gives no notice is so.
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + Duration::from_secs(60);
-    while Instant::now() < end {
-        if let Some(found) = look() {
-            return found;
-        }
-        std::thread::sleep(Duration::from_millis(10)); // what a process does gives no notice
-    }
-    panic!("{what}: not within a minute");
-}
 
 fn authority() -> Authority {
     Authority::new(SystemTime::now()).unwrap()
@@ -65,8 +54,8 @@ fn a_proxy_serves_what_a_controller_gives_and_serves_on_without_it() {
     proxy.wait_until_ready();
     assert_eq!(ask(port).as_deref(), Some("one"));
     let published = controller.publish(FLEET, &site(port, &two));
-    eventually("the change is served", || ask(port).filter(|who| who == "two"));
-    eventually("the change is kept", || {
+    wait_for("the change is served", || ask(port).filter(|who| who == "two"));
+    wait_for("the change is kept", || {
         let kept = Held::from_file(&fs::read(home.cache()).ok()?, FLEET).ok()?;
         (kept.versions() == published).then_some(())
     });
@@ -82,7 +71,7 @@ fn a_proxy_serves_what_a_controller_gives_and_serves_on_without_it() {
 
     let mut controller = Controller::start_at(address, &authority);
     controller.publish(FLEET, &site(port, &one));
-    eventually("what has changed since is served", || ask(port).filter(|who| who == "one"));
+    wait_for("what has changed since is served", || ask(port).filter(|who| who == "one"));
     proxy.terminate();
     assert_eq!(proxy.wait(), Some(0));
 }
@@ -107,8 +96,8 @@ fn a_damaged_file_is_a_line_of_the_log_and_no_outage() {
 
     let mut proxy = home.start(address);
     let line = "the configuration of before is of no use: it is damaged; a controller has to give it";
-    eventually("it says so", || home.log().contains(line).then_some(()));
-    eventually("it lives", || readiness(&proxy).filter(|status| *status == 503));
+    wait_for("it says so", || home.log().contains(line).then_some(()));
+    wait_for("it lives", || readiness(&proxy).filter(|status| *status == 503));
     let mut controller = Controller::start_at(address, &authority);
     controller.publish(FLEET, &site(port, &backend));
     proxy.wait_until_ready();
@@ -127,11 +116,11 @@ fn nobody_is_trusted_for_what_they_are_not() {
     stranger.certify(&authority.for_fleet("default/other", None, SystemTime::now()).unwrap());
     let proxy = stranger.start(controller.address);
     let line = "the controller refuses this proxy: this certificate does not speak for node";
-    eventually("it is told", || stranger.log().contains(line).then_some(()));
+    wait_for("it is told", || stranger.log().contains(line).then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
     // The right one takes the place of the wrong one without a restart.
     stranger.certify(&authority.for_fleet(FLEET, None, SystemTime::now()).unwrap());
-    eventually("it is served", || ask(port).filter(|who| who == "one"));
+    wait_for("it is served", || ask(port).filter(|who| who == "one"));
     drop(proxy);
 
     // Nobody vouches for its certificate.
@@ -140,7 +129,7 @@ fn nobody_is_trusted_for_what_they_are_not() {
     let proxy = unknown.start(controller.address);
     let first_try =
         |log: String| Some(log.split_once("no controller is reached: ")?.1.split_once(';')?.0.to_owned());
-    let why = eventually("nobody vouches for it", || first_try(unknown.log()));
+    let why = wait_for("nobody vouches for it", || first_try(unknown.log()));
     assert!(why.starts_with("the TLS handshake fails: received fatal alert"), "{why}");
     assert_eq!(readiness(&proxy), Some(503));
     drop(proxy);
@@ -151,7 +140,7 @@ fn nobody_is_trusted_for_what_they_are_not() {
     impostor.publish(FLEET, &site(port, &backend));
     let home = Home::of(&authority, FLEET);
     let proxy = home.start(impostor.address);
-    eventually("it is refused", || home.log().contains("the TLS handshake fails").then_some(()));
+    wait_for("it is refused", || home.log().contains("the TLS handshake fails").then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
 }
 

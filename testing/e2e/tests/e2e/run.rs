@@ -3,23 +3,17 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portcullis_e2e::files::replace;
 use portcullis_e2e::{Portcullis, http, manifests, ports, program};
+use portcullis_testkit::wait_within;
 use serde_json::Value;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn at(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
-}
-
-/// Asks until the answer is as wished; the event is on the other side of a socket.
-fn eventually(what: &str, mut wished: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(10);
-    while !wished() {
-        assert!(Instant::now() < end, "{what}");
-        std::thread::sleep(Duration::from_millis(2));
-    }
 }
 
 fn status(port: u16) -> Option<u16> {
@@ -47,9 +41,9 @@ fn a_stand_in_comes_and_goes_with_its_service() {
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     assert_eq!(status(port), Some(500), "the Service is missing");
     replace(&file, &manifests::served(port));
-    eventually("the new Service is served", || status(port) == Some(200));
+    wait_within(TIMEOUT, "the new Service is served", || status(port) == Some(200));
     replace(&file, &manifests::http(port));
-    eventually("the Service is gone", || status(port) == Some(500));
+    wait_within(TIMEOUT, "the Service is gone", || status(port) == Some(500));
 }
 
 #[test]
@@ -59,7 +53,7 @@ fn a_folder_without_gateways_is_ready_and_serves_what_comes() {
     fs::write(folder.path().join("service.yaml"), manifests::SERVICE).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     fs::write(folder.path().join("all.yaml"), manifests::http(port)).unwrap();
-    eventually("the Gateway is served", || status(port) == Some(200));
+    wait_within(TIMEOUT, "the Gateway is served", || status(port) == Some(200));
 }
 
 #[test]
@@ -85,7 +79,7 @@ fn a_file_that_breaks_later_keeps_its_last_good_version() {
     let other = ports::free();
     let gateway = manifests::http(other).replace("name: web", "name: other").replace("name: r}", "name: r2}");
     fs::write(&later, gateway).unwrap();
-    eventually("a good file beside it is served", || status(other) == Some(200));
+    wait_within(TIMEOUT, "a good file beside it is served", || status(other) == Some(200));
     assert_eq!(status(port), Some(200));
 }
 
@@ -108,7 +102,7 @@ fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
         let gateway = manifests::http(other).replace("name: web", &format!("name: other{index}"));
         let gateway = gateway.replace("name: r}", &format!("name: r{index}}}"));
         replace(&folder.path().join(format!("later{index}.yaml")), &gateway);
-        eventually("a good file beside it is served", || status(other) == Some(200));
+        wait_within(TIMEOUT, "a good file beside it is served", || status(other) == Some(200));
         assert_eq!(status(port), Some(200));
     }
     let memory = fs::read_to_string(format!("/proc/{}/status", running.pid())).unwrap();
@@ -128,7 +122,7 @@ fn a_port_in_use_is_tried_again_and_the_rest_serves() {
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     assert_eq!(status(other), Some(200));
     drop(taken);
-    eventually("the port is served once it is free", || status(port) == Some(200));
+    wait_within(TIMEOUT, "the port is served once it is free", || status(port) == Some(200));
 }
 
 #[test]
@@ -140,7 +134,9 @@ fn sigterm_drains_and_exits_with_0() {
     let mut kept = http::Connection::open(at(port)).unwrap();
     assert_eq!(kept.get("a", "/").unwrap().status, 200);
     running.terminate();
-    eventually("readiness fails", || running.admin_get("/readyz").is_some_and(|answer| answer.status == 503));
+    wait_within(TIMEOUT, "readiness fails", || {
+        running.admin_get("/readyz").is_some_and(|answer| answer.status == 503)
+    });
     assert_eq!(status(port), Some(200), "new connections are taken while load balancers notice");
     assert_eq!(kept.get("a", "/").unwrap().status, 200);
     assert_eq!(running.wait(), Some(0));
@@ -153,7 +149,9 @@ fn a_second_signal_ends_at_once() {
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
     let mut running = Portcullis::run(folder.path(), ["--echo", "--drain-delay", "1h"]);
     running.terminate();
-    eventually("readiness fails", || running.admin_get("/readyz").is_some_and(|answer| answer.status == 503));
+    wait_within(TIMEOUT, "readiness fails", || {
+        running.admin_get("/readyz").is_some_and(|answer| answer.status == 503)
+    });
     running.terminate();
     assert_eq!(running.wait(), Some(0));
 }

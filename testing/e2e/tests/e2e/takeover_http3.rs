@@ -4,7 +4,7 @@ mod client;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 
 use client::{Client, HOST};
-use portcullis_e2e::{Authority, Portcullis, manifests, ports, program};
+use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 
 /// As often the process is replaced.
 const TAKEOVERS: usize = 10;
@@ -26,7 +26,7 @@ static PART: [u8; 1 << 16] = [b'p'; 1 << 16];
 /// A configuration with a listener for HTTP/3, for processes that follow each other.
 struct World {
     folder: tempfile::TempDir,
-    authority: Authority,
+    authority: TestCa,
     server: SocketAddr,
     admin: SocketAddr,
 }
@@ -34,7 +34,7 @@ struct World {
 impl World {
     fn new() -> World {
         let folder = tempfile::tempdir().unwrap();
-        let authority = Authority::default();
+        let authority = TestCa::default();
         let listener = format!(
             "{{name: h3, protocol: microgateway.airlock.com/http3, port: 443, hostname: {HOST}, \
              tls: {{certificateRefs: [{{name: edge}}]}}}}"
@@ -84,14 +84,9 @@ impl World {
 
 /// A backend of HTTP/1.1: it answers with the number of the bytes that it was sent, or to `/large` with many.
 fn backend() -> SocketAddr {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        for stream in listener.incoming() {
-            thread::spawn(move || serve(&stream.unwrap()));
-        }
-    });
-    address
+    portcullis_testkit::backend::spawn(|stream| {
+        serve(&stream);
+    })
 }
 
 fn serve(mut stream: &TcpStream) -> Option<()> {

@@ -6,9 +6,10 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use portcullis_e2e::{Authority, Portcullis, manifests, ports};
+use portcullis_e2e::{Portcullis, TestCa, manifests, ports};
 use portcullis_model::{CipherSuite, Curve, SignatureScheme, TlsVersion};
 use portcullis_resolve::{Capabilities, Engine};
+use portcullis_testkit::KeyAlgorithm;
 
 /// A listener's options, and what clients come to with it.
 #[derive(Default)]
@@ -46,19 +47,19 @@ impl Case {
 
 /// Serves the cases and tries each.
 fn judge(cases: &[Case]) {
-    let authority = Authority::default();
-    let algorithms: [(&str, &'static rcgen::SignatureAlgorithm); 4] = [
-        ("p256", &rcgen::PKCS_ECDSA_P256_SHA256),
-        ("p384", &rcgen::PKCS_ECDSA_P384_SHA384),
-        ("rsa", &rcgen::PKCS_RSA_SHA256),
-        ("ed25519", &rcgen::PKCS_ED25519),
+    let authority = TestCa::default();
+    let algorithms: [(&str, KeyAlgorithm); 4] = [
+        ("p256", KeyAlgorithm::P256),
+        ("p384", KeyAlgorithm::P384),
+        ("rsa", KeyAlgorithm::Rsa2048),
+        ("ed25519", KeyAlgorithm::Ed25519),
     ];
     let port = ports::free();
     let listeners = cases.iter().enumerate().map(|(number, case)| listener(number, port, &case.options));
     let mut resources = manifests::gateway(&listeners.collect::<Vec<_>>().join(", "));
     for (name, algorithm) in algorithms {
         resources += "---\n";
-        resources += &authority.issue_signing(&["*.test"], algorithm).secret(name);
+        resources += &authority.issue_with_key(&["*.test"], algorithm).secret(name);
     }
     let folder = tempfile::tempdir().unwrap();
     let trusted = folder.path().join("ca.pem");

@@ -3,16 +3,14 @@
 
 use std::env;
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use portcullis_e2e::certificates::Pair;
-use portcullis_e2e::{Authority, Backend, Portcullis, manifests, ports, program};
-use rcgen::PublicKeyData;
+use portcullis_e2e::{Backend, Portcullis, TestCa, manifests, ports, program};
+use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -48,28 +46,20 @@ fn is_usable() -> bool {
 
 /// A backend for WebSockets that says back what is said, and passes on what was said in JSON.
 fn backend(heard: Sender<Value>) -> SocketAddr {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        while let Ok((stream, _)) = listener.accept() {
-            let heard = heard.clone();
-            thread::spawn(move || {
-                let Ok(mut socket) = tungstenite::accept(stream) else { return };
-                while let Ok(message) = socket.read() {
-                    if let Ok(report) = serde_json::from_str(message.to_text().unwrap_or_default()) {
-                        let _ = heard.send(report);
-                    }
-                    let _ = socket.send(message);
-                }
-            });
+    portcullis_testkit::backend::spawn(move |stream| {
+        let Ok(mut socket) = tungstenite::accept(stream) else { return };
+        while let Ok(message) = socket.read() {
+            if let Ok(report) = serde_json::from_str(message.to_text().unwrap_or_default()) {
+                let _ = heard.send(report);
+            }
+            let _ = socket.send(message);
         }
-    });
-    address
+    })
 }
 
 /// Three listeners of one port, one of which has HTTP/3 and one not even HTTP/2, and a route for pages and one for
 /// WebSockets.
-fn resources(port: u16, pair: &Pair, pages: SocketAddr, websockets: SocketAddr) -> String {
+fn resources(port: u16, pair: &CertAndKey, pages: SocketAddr, websockets: SocketAddr) -> String {
     let listener = |name: &str, protocol: &str, options: &str| {
         format!(
             "{{name: {name}, hostname: {name}.test, port: {port}, protocol: {protocol}, \
@@ -93,8 +83,8 @@ struct Browser(Child, #[expect(dead_code, reason = "its profile goes with it")] 
 
 impl Browser {
     /// It trusts the key of one certificate beside the authorities that everybody trusts.
-    fn open(url: &str, port: u16, trusted: &Pair) -> Browser {
-        let key = rcgen::KeyPair::from_pem(&trusted.key).unwrap().subject_public_key_info();
+    fn open(url: &str, port: u16, trusted: &CertAndKey) -> Browser {
+        let key = trusted.public_key_info();
         let key = BASE64_STANDARD.encode(Sha256::digest(key));
         let profile = tempfile::tempdir().unwrap();
         let child = Command::new("chromium")
@@ -128,7 +118,7 @@ impl Drop for Browser {
 }
 
 /// What a page sees that is loaded from a host.
-fn seen(reports: &Receiver<Value>, host: &str, port: u16, trusted: &Pair) -> Value {
+fn seen(reports: &Receiver<Value>, host: &str, port: u16, trusted: &CertAndKey) -> Value {
     let _browser = Browser::open(&format!("https://{host}:{port}/"), port, trusted);
     reports.recv_timeout(Duration::from_secs(60)).unwrap_or_else(|_| panic!("no word from {host}"))
 }
@@ -141,7 +131,7 @@ fn a_browser_loads_fetches_and_talks() {
     program::binary(); // building it takes time of its own
     let pages = Backend::named(PAGE);
     let (heard, reports) = channel();
-    let pair = Authority::default().issue(&["one.test", "two.test", "three.test"]);
+    let pair = TestCa::default().issue(&["one.test", "two.test", "three.test"]);
     let port = ports::free();
     let folder = tempfile::tempdir().unwrap();
     let resources = resources(port, &pair, pages.address, backend(heard));

@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use portcullis_e2e::{Authority, Portcullis, manifests, ports, program};
+use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 use portcullis_golang::{Output, Program};
 
 /// Every case that needs no cloud. All sorts of calls are among them: unary, streams of the client, of the server, and
@@ -82,7 +82,7 @@ impl World {
         let server = built("grpc-server", ".")?;
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
-        let authority = Authority::default();
+        let authority = TestCa::default();
         let (edge, inside) = (authority.issue(&["edge.test"]), authority.issue(&["inside.test"]));
         fs::write(file("ca.pem"), authority.pem()).unwrap();
         fs::write(file("inside.crt"), &inside.certificate).unwrap();

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use portcullis_e2e::{Authority, Portcullis, manifests, ports, program};
+use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 use portcullis_golang::{Output, Program};
 
 /// How many cases h2spec 2.2.1 has, the strict ones included.
@@ -28,7 +28,7 @@ fn h2spec() -> Option<PathBuf> {
 
 /// A Gateway with a listener in clear and one over TLS, which take every host and lead to a stand-in.
 fn resources(clear: u16, tls: u16) -> String {
-    let pair = Authority::default().issue(&["localhost"]);
+    let pair = TestCa::default().issue(&["localhost"]);
     let listeners = format!(
         "{{name: http, protocol: HTTP, port: {clear}}}, \
          {{name: https, protocol: HTTPS, port: {tls}, tls: {{certificateRefs: [{{name: pair}}]}}}}"

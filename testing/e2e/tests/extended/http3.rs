@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use portcullis_e2e::{Authority, Portcullis, manifests, ports, program};
+use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 use portcullis_golang::{Output, Program, cache_folder};
 use tungstenite::handshake::derive_accept_key;
 
@@ -34,7 +34,7 @@ impl World {
     /// With an engine's arguments, what the Gateway says of TLS, and other resources.
     fn serving(engine: &[String], tls: Option<&str>, others: &str) -> World {
         let folder = tempfile::tempdir().unwrap();
-        let authority = Authority::default();
+        let authority = TestCa::default();
         fs::write(folder.path().join("ca.pem"), authority.pem()).unwrap();
         let offset = ports::free_offset(&[443]);
         let listener = "{name: h3, protocol: microgateway.airlock.com/http3, port: 443, hostname: edge.test, \
@@ -87,14 +87,7 @@ ports: [{{port: {}}}]
 
 /// A backend of HTTP/1.1 that answers with a request's body, or with its method and path; to `/never` it does not.
 fn echo() -> SocketAddr {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    std::thread::spawn(move || {
-        for stream in listener.incoming() {
-            std::thread::spawn(move || serve(&stream.unwrap()));
-        }
-    });
-    address
+    portcullis_testkit::backend::spawn(|stream| serve(&stream))
 }
 
 fn serve(stream: &TcpStream) {

@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::certificates::{Authority, Pair};
 use portcullis_e2e::http::{self, Answer, Connection};
 use portcullis_e2e::{Backend, Portcullis, ports};
+use portcullis_testkit::{CertAndKey, TestCa};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
@@ -17,7 +17,7 @@ const SOON: Duration = Duration::from_millis(50);
 
 struct World {
     folder: TempDir,
-    authority: Authority,
+    authority: TestCa,
     backend: Backend,
     http: u16,
     https: u16,
@@ -57,7 +57,7 @@ impl World {
         let (http, https, extra) = (ports::free(), ports::free(), ports::free());
         let mut world = World {
             folder: tempfile::tempdir().unwrap(),
-            authority: Authority::default(),
+            authority: TestCa::default(),
             backend: Backend::named("good"),
             http,
             https,
@@ -91,7 +91,7 @@ impl World {
 
     fn secret_with_a_foreign_key(&mut self) {
         let (one, other) = (self.authority.issue(&["victim.test"]), self.authority.issue(&["victim.test"]));
-        let mixed = Pair { certificate: one.certificate, key: other.key, der: one.der };
+        let mixed = CertAndKey { certificate: one.certificate, key: other.key, der: one.der };
         self.write("secret-victim.yaml", &mixed.secret("victim"));
     }
 

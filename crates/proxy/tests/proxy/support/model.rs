@@ -8,10 +8,11 @@ use std::time::Duration;
 use portcullis_model::{
     Action, Age, BindAddress, CaSet, CallMatch, Certificate, Cluster, ClusterKey, Endpoint, EndpointAddress,
     Endpoints, EndpointsKey, Filter, Forward, HostPattern, Hostname, L4Route, Listener, ListenerFilters,
-    ListenerId, ListenerProtocol, Match, Model, Origin, PathMatch, Port, Retry, Route, RouteOrder, Rule,
-    RuleId, Target, Timeouts, TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
-    ValueMatch, WeightedBackend,
+    ListenerProtocol, Match, Model, PathMatch, Port, Retry, Route, Rule, RuleId, Target, Timeouts,
+    TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, ValueMatch, WeightedBackend,
 };
+use portcullis_testkit::ListenerBuilder;
+pub(crate) use portcullis_testkit::model::origin;
 
 use super::tls::Authority;
 
@@ -30,10 +31,6 @@ pub(crate) struct Gateway {
 #[derive(Clone, Default)]
 pub(crate) struct Rules {
     rules: Vec<Rule>,
-}
-
-pub(crate) fn origin(kind: &str, name: &str) -> Origin {
-    Origin { kind: kind.into(), namespace: "default".into(), name: name.into() }
 }
 
 /// The protocol of a backend: HTTP/2 if its name ends in `-h2c`.
@@ -182,21 +179,8 @@ impl Gateway {
 
     pub(crate) fn listener(mut self, hostname: &str, protocol: ListenerProtocol, rules: Rules) -> Gateway {
         let name = format!("listener-{}", self.listeners.len());
-        let gateway = origin("Gateway", "gateway");
-        self.listeners.push(Arc::new(Listener {
-            id: ListenerId { gateway: gateway.clone(), owner: gateway, name: name.into() },
-            port: 80,
-            hostname: HostPattern::parse(hostname),
-            protocol,
-            filters: ListenerFilters::default(),
-            client_certificate: None,
-            backend_tls: None,
-            route_order: RouteOrder::default(),
-            access_logs: Arc::default(),
-            tuning: Arc::default(),
-            routes: vec![rules.route()].into(),
-            grpc_routes: Default::default(),
-        }));
+        let listener = ListenerBuilder::new(origin("Gateway", "gateway"), &name).hostname(hostname);
+        self.listeners.push(listener.protocol(protocol).routes(vec![rules.route()]).build());
         self
     }
 

@@ -2,11 +2,12 @@
 
 use std::{sync::Arc, time::Duration, time::Instant};
 
-use rcgen::{CertifiedKey, KeyPair};
+use portcullis_testkit::CertAndKey;
+use portcullis_testkit::wait_for_async;
 use rustls::{
     ClientConfig, ConfigBuilder, RootCertStore,
     client::{Resumption, WantsClientCert},
-    pki_types::{PrivateKeyDer, ServerName},
+    pki_types::ServerName,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -17,7 +18,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::controller::{
     site::{SITE, route},
-    stage::{PATIENCE, Stage, eventually},
+    stage::{PATIENCE, Stage},
 };
 
 /// How soon a new certificate is shown.
@@ -35,23 +36,23 @@ pub(crate) struct Tls {
 impl Tls {
     /// A new one for a host.
     pub(crate) fn of(host: &str) -> Self {
-        let certified = rcgen::generate_simple_self_signed([host.to_owned()]).unwrap();
+        let certified = CertAndKey::self_signed(&[host]);
         let mut roots = RootCertStore::empty();
-        roots.add(certified.cert.der().clone()).unwrap();
+        roots.add(certified.der.clone()).unwrap();
         let roots = Arc::new(roots);
         Self {
             host: host.to_owned(),
-            certificate: certified.cert.pem(),
-            key: certified.signing_key.serialize_pem(),
+            certificate: certified.certificate,
+            key: certified.key,
             connector: connector(client(&roots).with_no_client_auth()),
             roots,
         }
     }
 
     /// The same, to a client that has a certificate of its own.
-    pub(crate) fn with_client(&self, identity: &CertifiedKey<KeyPair>) -> Self {
-        let key = PrivateKeyDer::try_from(identity.signing_key.serialize_der()).unwrap();
-        let chain = vec![identity.cert.der().clone()];
+    pub(crate) fn with_client(&self, identity: &CertAndKey) -> Self {
+        let key = identity.private_key();
+        let chain = vec![identity.der.clone()];
         let config = client(&self.roots).with_client_auth_cert(chain, key).unwrap();
         Self {
             host: self.host.clone(),
@@ -125,12 +126,12 @@ async fn a_replaced_secret_is_shown_to_new_connections_and_ends_no_old_one() {
     stage.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", "tls.example"))).unwrap();
     stage.accepted(SITE, "tls").await;
     let mut connections = Vec::new();
-    connections.push(eventually("the first is shown", async || last.shown(&address).await.ok()).await);
+    connections.push(wait_for_async("the first is shown", async || last.shown(&address).await.ok()).await);
     for _ in 0..3 {
         let next = Tls::of("tls.example");
         stage.cluster.apply(&secret(SITE, "certificate", &next)).unwrap();
         let replaced = Instant::now();
-        connections.push(eventually("the next is shown", async || next.shown(&address).await.ok()).await);
+        connections.push(wait_for_async("the next is shown", async || next.shown(&address).await.ok()).await);
         eprintln!("shown after {:?}", replaced.elapsed());
         assert!(replaced.elapsed() <= SOON, "{:?}", replaced.elapsed());
         assert!(last.shown(&address).await.is_err(), "the last one is shown no more");

@@ -5,11 +5,12 @@ use std::fs;
 use kube::Api;
 use portcullis_cluster_testing::chart;
 use portcullis_golang::Module;
+use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     client::get,
     site::{BYSTANDER, SITE, route, service},
-    stage::{Stage, eventually},
+    stage::Stage,
 };
 
 /// The class that the chart makes.
@@ -23,7 +24,7 @@ impl Stage {
     async fn balanced(&self, name: &str) -> String {
         let services: Api<k8s_openapi::api::core::v1::Service> =
             Api::namespaced(self.client.clone(), NAMESPACE);
-        eventually("there is a load balancer", async || {
+        wait_for_async("there is a load balancer", async || {
             let status = services.get(name).await.ok()?.status?.load_balancer?;
             status.ingress?.first()?.ip.clone()
         })
@@ -76,7 +77,7 @@ spec:
     );
     stage.cluster.apply(&site).unwrap();
     let address = stage.address(SITE, "web").await;
-    eventually("a request is answered", async || {
+    wait_for_async("a request is answered", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

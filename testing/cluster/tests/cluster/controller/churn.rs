@@ -9,12 +9,13 @@ use std::{
 };
 
 use kube::api::{Patch, PatchParams};
+use portcullis_testkit::wait_for_async;
 use serde_json::json;
 
 use crate::controller::{
     client::get,
     many::Many,
-    stage::{CONTROLLER, Stage, eventually},
+    stage::{CONTROLLER, Stage},
 };
 
 /// How soon a route has its status while others change without rest.
@@ -49,9 +50,9 @@ async fn steady_changes_starve_nobody() {
     let many = Many::of(&stage);
     many.create(0..300).await;
     let (created, before) = (Instant::now(), changes.load(Ordering::Relaxed));
-    eventually("all statuses are right", async || many.are_right().await.0.then_some(())).await;
+    wait_for_async("all statuses are right", async || many.are_right().await.0.then_some(())).await;
     let settled = created.elapsed();
-    eventually("the last is served", async || {
+    wait_for_async("the last is served", async || {
         get(&address, "299.example", "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

@@ -6,12 +6,13 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use portcullis_cluster_testing::{Bundle, Channel};
+use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
 use crate::controller::{
     client::{Visitor, get},
     site::{BYSTANDER, LISTENER_SET, SITE, route},
-    stage::{CONTROLLER, Stage, condition, eventually, our_parent, status, verdict},
+    stage::{CONTROLLER, Stage, condition, our_parent, status, verdict},
 };
 
 /// Releases between the oldest and the newest that are read, of either channel.
@@ -118,7 +119,7 @@ async fn a_new_kind_and_a_new_version_are_followed(stage: &Stage) {
 
 /// Waits until the bystander is answered so.
 async fn answers(address: &str, expected: u16) {
-    eventually(&format!("the bystander is answered {expected}"), async || {
+    wait_for_async(&format!("the bystander is answered {expected}"), async || {
         get(address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == expected)
     })
     .await;
@@ -140,7 +141,7 @@ async fn is_refused(stage: &Stage, address: &str) {
     let accepted = condition(our_parent(status(&route)).unwrap(), "Accepted").unwrap();
     let message = accepted["message"].as_str().unwrap();
     assert!(message.contains("spec.rules[0].filters[0].responseHeaderModifier.set[0].value"), "{message}");
-    eventually("the refused route responds with 500", async || {
+    wait_for_async("the refused route responds with 500", async || {
         get(address, "smuggler.example", "/").await.ok().filter(|(status, _)| *status == 500)
     })
     .await;

@@ -9,12 +9,13 @@ use kube::{
 };
 use portcullis_cluster_testing::controller::CLASS;
 use portcullis_fleet::authority::Authority;
+use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     client::get,
     pods_of_fleets::{gateway, proxy},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, eventually, is_accepted},
+    stage::{CONTROLLER, Stage, is_accepted},
 };
 
 /// The Secret of the fleet of the Gateway `web`.
@@ -63,7 +64,7 @@ async fn certificates_may_be_issued_by_somebody_else() {
 
     let address = stage.address(SITE, "web").await;
     let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
-    eventually("the bystander is served", async || asks(BYSTANDER).await).await;
+    wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
     let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), SITE);
     let all = secrets.list(&ListParams::default()).await.unwrap().items;
     assert_eq!(all.iter().filter_map(|secret| secret.metadata.name.clone()).collect::<Vec<_>>(), [name()]);
@@ -74,11 +75,11 @@ async fn certificates_may_be_issued_by_somebody_else() {
     stage.certify(&other).await;
     stage.cluster.apply(&route("late", "late.example")).unwrap();
     stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
-    eventually("the late route is served", async || asks("late.example").await).await;
+    wait_for_async("the late route is served", async || asks("late.example").await).await;
     let before = stage.log(CONTROLLER).len();
     stage.kubectl(&["delete", "pods", "--all", "--namespace", SITE]);
     stage.rolled_out(&format!("web-{CLASS}"), 2).await;
-    eventually("new pods serve", async || asks("late.example").await).await;
+    wait_for_async("new pods serve", async || asks("late.example").await).await;
     let since = stage.log(CONTROLLER).split_off(before);
     assert!(!since.contains("portcullis-xds"), "{since}");
 }

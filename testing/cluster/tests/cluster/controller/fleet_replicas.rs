@@ -1,13 +1,14 @@
 //! Of several controllers every one serves proxies, and one writes.
 
 use portcullis_cluster_testing::controller::ENVOY_CLASS;
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
     client::get,
     pods_of_fleets::{gateway, proxy},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, condition, eventually},
+    stage::{CONTROLLER, Stage, condition},
 };
 
 const LEADER: &str = "leader";
@@ -42,7 +43,7 @@ async fn what_the_proxies_of_one_controller_refuse_is_written_by_another() {
     leader.arg(format!("--xds-address={host}:18000")).arg("--kubeconfig").arg(&stage.kubeconfig);
     stage.cluster.terminate(CONTROLLER);
     stage.cluster.run(LEADER, leader.env("POD_NAMESPACE", "portcullis")).unwrap();
-    eventually("it leads", async || stage.log(LEADER).contains("became the leader").then_some(())).await;
+    wait_for_async("it leads", async || stage.log(LEADER).contains("became the leader").then_some(())).await;
     stage.start_controller_of_fleets("envoy");
 
     let site = [
@@ -54,7 +55,7 @@ async fn what_the_proxies_of_one_controller_refuse_is_written_by_another() {
     stage.cluster.apply(&site.join("---\n")).unwrap();
     let address = stage.address(SITE, "web").await;
     let asks = async || get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200);
-    eventually("the bystander is served", asks).await;
+    wait_for_async("the bystander is served", asks).await;
 
     let refusal = |status: &Value| Some(condition(&status["parents"][0], REFUSED)?["message"].to_string());
     stage.cluster.apply(&by_expression("/(a|b){80}")).unwrap();

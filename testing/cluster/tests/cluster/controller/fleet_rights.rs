@@ -13,13 +13,14 @@ use k8s_openapi::api::{
 };
 use kube::{Api, Resource, ResourceExt, runtime::wait::await_condition};
 use portcullis_cluster_testing::{controller::ENVOY_CLASS, rights};
+use portcullis_testkit::wait_for_async;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
 use crate::controller::{
     pods_of_fleets::gateway,
     site::SITE,
-    stage::{CONTROLLER, PATIENCE, Stage, eventually},
+    stage::{CONTROLLER, PATIENCE, Stage},
 };
 
 /// Proxies with all that they may be made of. `label` is something of each object.
@@ -99,9 +100,9 @@ impl Stage {
     async fn lose_the_authority(&self, name: &str) {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), SITE);
         let certified = async || secrets.get_opt(&format!("{name}-xds")).await.unwrap()?.data;
-        let before = eventually("the fleet has a certificate", certified).await;
+        let before = wait_for_async("the fleet has a certificate", certified).await;
         self.kubectl(&["delete", "secret", "portcullis-xds", "--namespace", "portcullis"]);
-        eventually("it has another one", async || certified().await.filter(|now| *now != before)).await;
+        wait_for_async("it has another one", async || certified().await.filter(|now| *now != before)).await;
     }
 }
 

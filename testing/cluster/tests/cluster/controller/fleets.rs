@@ -16,12 +16,13 @@ use portcullis_fleet::{
     cluster::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES},
 };
 use portcullis_golang::Module;
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
     client::{Visitor, get},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, condition, eventually, status, verdict},
+    stage::{CONTROLLER, Stage, condition, status, verdict},
 };
 
 /// Where the controller gives Envoys what they serve.
@@ -68,7 +69,8 @@ impl Stage {
         let program = portcullis_envoy::program().unwrap();
         let files: Api<ConfigMap> = Api::namespaced(self.client.clone(), SITE);
         let files =
-            eventually("the bootstrap is there", async || files.get_opt("web-envoys").await.unwrap()).await;
+            wait_for_async("the bootstrap is there", async || files.get_opt("web-envoys").await.unwrap())
+                .await;
         let folder_of = |name: &str| folder.join(name).display().to_string();
         for file in ["bootstrap.json", CERTIFICATE, AUTHORITY] {
             let text = files.data.as_ref().unwrap()[file]
@@ -85,7 +87,7 @@ impl Stage {
 
     async fn secret(&self, namespace: &str, name: &str) -> Secret {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
-        eventually("the Secret is there", async || secrets.get_opt(name).await.unwrap()).await
+        wait_for_async("the Secret is there", async || secrets.get_opt(name).await.unwrap()).await
     }
 }
 
@@ -191,7 +193,7 @@ async fn envoys_serve_what_is_theirs_whatever_becomes_of_authority_and_controlle
     stage.when("HTTPRoute", SITE, "bystander", "accepted", is_accepted).await;
     let address = address.to_string();
     let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
-    eventually("the bystander is served", async || asks(BYSTANDER).await).await;
+    wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
     let programmed = since(&stage.objects("v1", "Gateway", SITE).get("web").await.unwrap());
 
     // Its certificate opens nothing of another Gateway.
@@ -199,7 +201,7 @@ async fn envoys_serve_what_is_theirs_whatever_becomes_of_authority_and_controlle
     symlink(&mounted.0, other.path().join("certificates")).unwrap();
     stage.start_envoy(STRANGER, &format!("{SITE}/other"), other.path(), "1").await;
     let refused = "does not speak for its node";
-    eventually("the stranger is refused", async || stage.log(CONTROLLER).contains(refused).then_some(()))
+    wait_for_async("the stranger is refused", async || stage.log(CONTROLLER).contains(refused).then_some(()))
         .await;
     let other = stage.objects("v1", "Gateway", SITE).get("other").await.unwrap();
     assert_eq!(verdict(status(&other), "Programmed"), Some("False"));
@@ -217,12 +219,12 @@ async fn envoys_serve_what_is_theirs_whatever_becomes_of_authority_and_controlle
         mounted.write(&secret);
         Some(())
     };
-    eventually("another authority signs", signs).await;
+    wait_for_async("another authority signs", signs).await;
     // Only who starts anew has to show the new certificate.
     stage.cluster.kill(CONTROLLER);
     stage.start_fleet_controller();
     stage.cluster.apply(&route("late", "late.example")).unwrap();
-    eventually("the late route is served", async || asks("late.example").await).await;
+    wait_for_async("the late route is served", async || asks("late.example").await).await;
     stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     let gateway = stage.objects("v1", "Gateway", SITE).get("web").await.unwrap();
     assert_eq!(since(&gateway), programmed, "the Gateway was said not to be served meanwhile");

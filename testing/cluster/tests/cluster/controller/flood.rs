@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     client::{Visitor, get},
     many::Many,
     site::BYSTANDER,
-    stage::{Stage, eventually},
+    stage::Stage,
 };
 
 /// How soon after the last change all statuses are right.
@@ -27,7 +29,7 @@ async fn a_flood_of_routes_settles_and_harms_nobody() {
     many.delete((0..1000).filter(|number| number % 3 == 2).chain((0..201).step_by(3)).take(400)).await;
     let flood = begun.elapsed();
     let changed = Instant::now();
-    let left = eventually("all statuses are right", async || {
+    let left = wait_for_async("all statuses are right", async || {
         let (are_right, count) = many.are_right().await;
         are_right.then_some(count)
     })

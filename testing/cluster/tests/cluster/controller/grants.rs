@@ -1,12 +1,13 @@
 //! What a ReferenceGrant permits, and no longer.
 
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
     certificates::{Tls, secret},
     client::get,
     site::{BYSTANDER, SITE},
-    stage::{Stage, eventually, our_parent, verdict},
+    stage::{Stage, our_parent, verdict},
 };
 
 /// While grants come and go, what they permit is served and not served, with statuses that say so; what needs none never
@@ -24,17 +25,18 @@ async fn a_grant_that_is_deleted_ends_what_it_permitted() {
     for _ in 0..2 {
         stage.cluster.apply(GRANTS).unwrap();
         resolves(&stage, "True").await;
-        eventually("the far backend is served", async || {
+        wait_for_async("the far backend is served", async || {
             get(&address, "far.example", "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;
-        eventually("the far certificate is shown", async || tls.shown(&address).await.ok()).await;
+        wait_for_async("the far certificate is shown", async || tls.shown(&address).await.ok()).await;
 
         stage.kubectl(&["delete", "referencegrant", "--all", "--namespace=far"]);
         resolves(&stage, "False").await;
         let (status, _) = get(&address, "far.example", "/").await.unwrap();
         assert_eq!(status, 500, "what the status says is in effect");
-        eventually("the far certificate is shown no more", async || tls.shown(&address).await.err()).await;
+        wait_for_async("the far certificate is shown no more", async || tls.shown(&address).await.err())
+            .await;
     }
     let (wrong, right) = visitor.end().await;
     assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");

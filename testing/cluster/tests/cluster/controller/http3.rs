@@ -15,6 +15,7 @@ use std::{
 use bytes::{Buf, Bytes};
 use h3::client::SendRequest;
 use h3_quinn::OpenStreams;
+use portcullis_testkit::wait_for_async;
 use quinn::{Endpoint, crypto::rustls::QuicClientConfig};
 use rustls::{ClientConfig, RootCertStore, client::Resumption};
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ use tokio::{task::JoinHandle, time::timeout};
 use crate::controller::{
     certificates::{Tls, secret},
     site::{SITE, route},
-    stage::{PATIENCE, Stage, eventually, status, verdict},
+    stage::{PATIENCE, Stage, status, verdict},
 };
 
 const HOST: &str = "tls.example";
@@ -115,7 +116,7 @@ impl Visitor {
     async fn served(&self, more: u64) {
         let before = self.right.load(Ordering::Relaxed);
         let served = async || (self.right.load(Ordering::Relaxed) >= before + more).then_some(());
-        eventually("requests are served", served).await;
+        wait_for_async("requests are served", served).await;
     }
 
     /// What went wrong, and over how many connections.
@@ -131,7 +132,7 @@ async fn serve(stage: &mut Stage, tls: &Tls) -> String {
     stage.cluster.apply(&secret(SITE, "certificate", tls)).unwrap();
     stage.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", HOST))).unwrap();
     stage.accepted(SITE, "tls").await;
-    eventually("HTTP/3 is served", async || Connection::open(&address, tls.roots()).await.ok()).await;
+    wait_for_async("HTTP/3 is served", async || Connection::open(&address, tls.roots()).await.ok()).await;
     address
 }
 
@@ -199,7 +200,8 @@ async fn a_replaced_secret_fails_no_request() {
     for pair in certificates.windows(2) {
         let [last, next] = pair else { continue };
         stage.cluster.apply(&secret(SITE, "certificate", next)).unwrap();
-        eventually("the next is shown", async || Connection::open(&address, next.roots()).await.ok()).await;
+        wait_for_async("the next is shown", async || Connection::open(&address, next.roots()).await.ok())
+            .await;
         assert!(Connection::open(&address, last.roots()).await.is_err(), "the last one is shown no more");
         visitor.served(100).await;
     }

@@ -2,12 +2,14 @@
 
 use std::time::Instant;
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     audit::Audit,
     client::get,
     many::Many,
     site::BYSTANDER,
-    stage::{CONTROLLER, Stage, eventually},
+    stage::{CONTROLLER, Stage},
 };
 
 const STANDBY: &str = "standby";
@@ -20,7 +22,7 @@ async fn the_other_one_takes_over_from_a_leader_that_is_killed_while_it_writes()
     let address = stage.serve_site().await;
     // On one machine it cannot bind what the leader has bound, and tries again until it can.
     stage.start_standby(STANDBY);
-    eventually("the standby has read the cluster", async || {
+    wait_for_async("the standby has read the cluster", async || {
         stage.log(STANDBY).contains("the cluster is read").then_some(())
     })
     .await;
@@ -35,12 +37,12 @@ async fn the_other_one_takes_over_from_a_leader_that_is_killed_while_it_writes()
     let (were_right, _) = many.are_right().await;
     assert!(!were_right, "it was killed after it had written everything");
 
-    eventually("the bystander is served by the other one", async || {
+    wait_for_async("the bystander is served by the other one", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
     eprintln!("served again after {:?}", killed.elapsed());
-    eventually("all statuses are right", async || many.are_right().await.0.then_some(())).await;
+    wait_for_async("all statuses are right", async || many.are_right().await.0.then_some(())).await;
     eprintln!("statuses right after {:?}", killed.elapsed());
     stage.attached(301).await;
     assert_eq!(stage.address("site", "web").await, address);
@@ -50,7 +52,7 @@ async fn the_other_one_takes_over_from_a_leader_that_is_killed_while_it_writes()
 /// Waits until some of the statuses are written.
 async fn eventually_written(audit: &mut Audit, stage: &Stage) {
     let mut written = 0;
-    eventually("some statuses are written", async || {
+    wait_for_async("some statuses are written", async || {
         written += audit.writes(&stage.cluster).len();
         (written > 20).then_some(())
     })

@@ -1,11 +1,12 @@
 //! Filters of listeners (GEP-5224), which the official suite does not try.
 
 use kube::api::{Patch, PatchParams};
+use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
 use crate::controller::{
     client::get_with,
-    stage::{Stage, condition, eventually, status, verdict},
+    stage::{Stage, condition, status, verdict},
 };
 
 /// A Gateway that asks `auth` about every request, and a route by what that says of the tenant.
@@ -95,7 +96,7 @@ fn of_listener<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
 impl Stage {
     /// Waits until an answer has this status and says this.
     async fn answers(&self, address: &str, path: &str, headers: &str, expected: (u16, &str)) {
-        eventually(&format!("{path} with {headers:?} is answered with {expected:?}"), async || {
+        wait_for_async(&format!("{path} with {headers:?} is answered with {expected:?}"), async || {
             let answer = get_with(address, "guarded.example", path, headers).await.ok();
             answer.filter(|(status, body)| *status == expected.0 && body.contains(expected.1))
         })

@@ -3,13 +3,14 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, api::ListParams};
 use portcullis_cluster_testing::controller::CLASS;
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
     client::{Visitor, get},
     pods_of_fleets::{gateway, proxy},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, condition, eventually, is_accepted, status},
+    stage::{CONTROLLER, Stage, condition, is_accepted, status},
 };
 
 /// What the controller is told.
@@ -31,7 +32,7 @@ async fn our_own_proxies_serve_a_gateway_whatever_becomes_of_controller_and_pods
     stage.cluster.apply(&site.join("---\n")).unwrap();
     let address = stage.address(SITE, "web").await;
     let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
-    eventually("the bystander is served", async || asks(BYSTANDER).await).await;
+    wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
     let name = format!("web-{CLASS}");
     stage.rolled_out(&name, 2).await;
     let files: Api<ConfigMap> = Api::namespaced(stage.client.clone(), SITE);
@@ -43,7 +44,7 @@ async fn our_own_proxies_serve_a_gateway_whatever_becomes_of_controller_and_pods
     stage.cluster.kill(CONTROLLER);
     stage.start_controller_of_fleets(ENGINE);
     stage.cluster.apply(&route("late", "late.example")).unwrap();
-    eventually("the late route is served", async || asks("late.example").await).await;
+    wait_for_async("the late route is served", async || asks("late.example").await).await;
     stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     assert_eq!(since(&stage).await, programmed, "the Gateway was said not to be served meanwhile");
 

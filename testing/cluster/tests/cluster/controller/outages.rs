@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     audit::Audit,
     client::{Visitor, get},
     site::{BYSTANDER, SITE, route},
-    stage::{Stage, eventually},
+    stage::Stage,
 };
 
 /// Traffic is served as before while the API server is away, and after it has forgotten what it knew (410); what is
@@ -29,7 +31,7 @@ async fn traffic_does_not_notice_an_outage_and_what_follows_is_quiet() {
         let host = format!("{name}.example");
         stage.cluster.apply(&route(name, &host)).unwrap();
         let begun = std::time::Instant::now();
-        eventually(&format!("{host} is served"), async || {
+        wait_for_async(&format!("{host} is served"), async || {
             get(&address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;

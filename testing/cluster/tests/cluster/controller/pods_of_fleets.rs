@@ -12,13 +12,14 @@ use kube::{
     runtime::wait::await_condition,
 };
 use portcullis_golang::Module;
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::controller::{
     client::{Visitor, get},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, PATIENCE, Stage, condition, eventually},
+    stage::{CONTROLLER, PATIENCE, Stage, condition},
 };
 
 /// What the Gateways' objects are called.
@@ -60,8 +61,10 @@ impl Stage {
         for replicas in [2, 3, 1] {
             let before = generation().await;
             self.cluster.apply(&proxy(2).replace("replicas: 2", &format!("replicas: {replicas}"))).unwrap();
-            eventually("the Deployment is another", async || (generation().await != before).then_some(()))
-                .await;
+            wait_for_async("the Deployment is another", async || {
+                (generation().await != before).then_some(())
+            })
+            .await;
             self.rolled_out(name, replicas).await;
         }
     }
@@ -78,7 +81,7 @@ impl Stage {
         timeout(PATIENCE, await_condition(self.deployments(), name, is_so)).await.unwrap().unwrap();
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), SITE);
         let labelled = ListParams::default().labels("portcullis.dev/fleet=gateway.web");
-        eventually("the pods before are gone", async || {
+        wait_for_async("the pods before are gone", async || {
             (pods.list(&labelled).await.unwrap().items.len() == replicas).then_some(())
         })
         .await;
@@ -130,7 +133,7 @@ async fn a_gateway_is_served_by_pods_that_come_and_go_with_it() {
     let address = stage.address(SITE, "web").await;
     let balanced = stage.cluster.network().balanced_addresses();
     assert!(balanced.contains(&address.parse::<std::net::Ipv4Addr>().unwrap()), "{address}");
-    eventually("the bystander is served", async || {
+    wait_for_async("the bystander is served", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

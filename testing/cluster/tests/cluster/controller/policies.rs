@@ -4,13 +4,14 @@ use std::fs;
 
 use portcullis_cluster_testing::controller::{CLASS, ENVOY_CLASS};
 use portcullis_golang::Module;
+use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
 use crate::controller::{
     client::get,
     pods_of_fleets::{gateway, proxy},
     site::{BYSTANDER, SITE, route, service},
-    stage::{Stage, condition, eventually},
+    stage::{Stage, condition},
 };
 
 /// The kinds and their plurals.
@@ -50,7 +51,7 @@ fn on_route(name: &str) -> Value {
 async fn policies_close_their_targets(stage: &Stage, address: &str) {
     let responds = async |host: &str, status: u16| {
         let is_so = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
-        eventually(&format!("{host} responds with {status}"), is_so).await;
+        wait_for_async(&format!("{host} responds with {status}"), is_so).await;
     };
     responds(BYSTANDER, 200).await;
     stage.install_policies();

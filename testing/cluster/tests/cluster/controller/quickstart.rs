@@ -2,12 +2,10 @@
 
 use std::{path::Path, process::Command};
 
+use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
-use crate::controller::{
-    client::get,
-    stage::{Stage, eventually},
-};
+use crate::controller::{client::get, stage::Stage};
 
 /// The pods that the Services select, each answering with its own name.
 const PODS: [(&str, &str, u16); 4] = [
@@ -34,7 +32,7 @@ async fn the_quick_start_is_served_and_its_statuses_are_those_of_the_files() {
         ("shop.localhost", "/api/items", "\"path\": \"/items\""),
         ("shop.localhost", "/", "\"pod\": \"storefront"),
     ] {
-        eventually(&format!("{host}{path} answers {answering}"), async || {
+        wait_for_async(&format!("{host}{path} answers {answering}"), async || {
             let answer = get(&address, host, path).await;
             answer.ok().filter(|(status, body)| *status == 200 && body.contains(answering))
         })

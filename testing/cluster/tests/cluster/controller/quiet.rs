@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     audit::Audit,
     site::{SITE, route},
-    stage::{CONTROLLER, Stage, eventually},
+    stage::{CONTROLLER, Stage},
 };
 
 /// How long nothing may be written.
@@ -19,7 +21,7 @@ async fn an_idle_cluster_and_a_new_controller_mean_no_write() {
     stage.serve_site().await;
     let mut audit = Audit::default();
     // What has been said is all told, and the Service of the Gateway is written.
-    eventually("the Gateway has its Service", async || {
+    wait_for_async("the Gateway has its Service", async || {
         audit
             .news(&stage.cluster)
             .into_iter()

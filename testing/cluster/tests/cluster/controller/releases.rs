@@ -1,12 +1,13 @@
 //! Releases of the Gateway API that a cluster may have, and kinds that it may lack.
 
 use portcullis_cluster_testing::{Bundle, Channel};
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
     client::get,
     site::{LISTENER_SET, SITE, route},
-    stage::{CONTROLLER, Stage, eventually, verdict},
+    stage::{CONTROLLER, Stage, verdict},
 };
 
 /// The newest of each release that is known, on the standard channel.
@@ -51,7 +52,7 @@ async fn start_again(stage: &mut Stage, address: &str, name: &str) {
     let host = format!("{name}.example");
     stage.cluster.apply(&route(name, &host)).unwrap();
     stage.accepted(SITE, name).await;
-    eventually(&format!("{host} is served"), async || {
+    wait_for_async(&format!("{host} is served"), async || {
         get(address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

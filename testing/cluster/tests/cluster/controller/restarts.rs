@@ -8,10 +8,12 @@ use std::{
     time::Instant,
 };
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     client::get,
     many::Many,
-    stage::{CONTROLLER, Stage, eventually},
+    stage::{CONTROLLER, Stage},
 };
 
 /// How many routes there are.
@@ -35,7 +37,7 @@ async fn a_controller_that_starts_serves_everything_or_nothing() {
         let visits: Vec<_> = (0..4).map(|visitor| visit(&ends, &address, visitor)).collect();
         let began = Instant::now();
         stage.start_controller();
-        eventually("the last route is served", async || {
+        wait_for_async("the last route is served", async || {
             let host = format!("{}.example", ROUTES - 1);
             get(&address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
         })

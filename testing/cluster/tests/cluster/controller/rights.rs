@@ -2,12 +2,13 @@
 
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use kube::{Api, api::PostParams};
+use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     audit::Audit,
     policies::POLICIES,
     site::{SITE, route},
-    stage::{CONTROLLER, Stage, eventually},
+    stage::{CONTROLLER, Stage},
 };
 
 /// Resources that nothing here makes the controller ask for: kinds that this cluster does not serve, or lets everybody
@@ -50,7 +51,7 @@ async fn a_right_that_is_taken_away_is_named_and_ends_nothing() {
         let delete = ["delete", "services,endpointslices", "--namespace", SITE, "--selector"];
         let of_gateway = "gateway.networking.k8s.io/gateway-name=web";
         assert!(stage.cluster.kubectl().args(delete).arg(of_gateway).status().unwrap().success());
-        eventually(&format!("a warning that names {resource} of rule {rule}"), async || {
+        wait_for_async(&format!("a warning that names {resource} of rule {rule}"), async || {
             let log = stage.log(CONTROLLER).split_off(before);
             log.lines().any(|line| names(line, &resource)).then_some(())
         })

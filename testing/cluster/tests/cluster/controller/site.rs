@@ -2,12 +2,10 @@
 
 use std::net::Ipv4Addr;
 
+use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
-use crate::controller::{
-    client::get,
-    stage::{Stage, eventually},
-};
+use crate::controller::{client::get, stage::Stage};
 
 /// The namespace of it all.
 pub(crate) const SITE: &str = "site";
@@ -41,7 +39,7 @@ spec:
         self.cluster.apply(&gateway).unwrap();
         let address = self.address(SITE, "web").await;
         self.accepted(SITE, "bystander").await;
-        eventually("the bystander is served", async || {
+        wait_for_async("the bystander is served", async || {
             get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;

@@ -1,9 +1,6 @@
 //! A cluster with the controller in it, and what tests do and wait for there.
 
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::{path::PathBuf, time::Duration};
 
 use kube::{
     Api, Client,
@@ -162,16 +159,4 @@ pub(crate) fn our_parent(status: &Value) -> Option<&Value> {
 /// Whether our parent has accepted a route.
 pub(crate) fn is_accepted(status: &Value) -> bool {
     our_parent(status).and_then(|parent| verdict(parent, "Accepted")) == Some("True")
-}
-
-/// Waits until something that gives no notice is so.
-pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(start.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }

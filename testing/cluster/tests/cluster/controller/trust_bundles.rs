@@ -1,26 +1,20 @@
 //! Authorities from ClusterTrustBundles (GEP-5075), which the official suite does not try.
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedKey, IsCa, Issuer, KeyPair};
+use portcullis_testkit::wait_for_async;
+use portcullis_testkit::{CertAndKey, TestCa};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::controller::{
     certificates::{Tls, asked, secret},
     site::{SITE, route},
-    stage::{Stage, condition, eventually, status},
+    stage::{Stage, condition, status},
 };
 
 /// An authority as PEM, and a client for whom it vouches.
-fn authority() -> (String, CertifiedKey<KeyPair>) {
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.self_signed(&key).unwrap();
-    let issuer = Issuer::new(params, key);
-    let client_key = KeyPair::generate().unwrap();
-    let client = CertificateParams::new(["client.example".to_owned()]).unwrap();
-    let cert = client.signed_by(&client_key, &issuer).unwrap();
-    (certificate.pem(), CertifiedKey { cert, signing_key: client_key })
+fn authority() -> (String, CertAndKey) {
+    let ca = TestCa::default();
+    (ca.pem(), ca.issue(&["client.example"]))
 }
 
 /// A bundle of this name, of no signer.
@@ -93,13 +87,14 @@ async fn clients_are_let_in_while_the_bundle_of_their_authority_is_there() {
     stage.cluster.apply(&bundle(&authority)).unwrap();
     judged(&stage, true).await;
     stage.accepted(SITE, "tls").await;
-    let mut connection = eventually("the client is let in", async || known.shown(&address).await.ok()).await;
+    let mut connection =
+        wait_for_async("the client is let in", async || known.shown(&address).await.ok()).await;
     assert_eq!(asked(&mut connection).await, "HTTP/1.1 200 OK");
     assert!(is_refused(&unknown, &address).await, "who shows no certificate is not let in");
 
     stage.kubectl(&["delete", "clustertrustbundle", "authorities"]);
     judged(&stage, false).await;
-    eventually("nobody is let in", async || known.shown(&address).await.err()).await;
+    wait_for_async("nobody is let in", async || known.shown(&address).await.err()).await;
 }
 
 const GUARDED: &str = "apiVersion: gateway.networking.k8s.io/v1

@@ -1,9 +1,11 @@
 //! Connections that last longer than what is changed around them.
 
+use portcullis_testkit::wait_for_async;
+
 use crate::controller::{
     client::{Kept, echoes},
     site::{SITE, route, service},
-    stage::{Stage, eventually},
+    stage::Stage,
 };
 
 /// The port of the TCP listener.
@@ -21,9 +23,9 @@ async fn what_does_not_concern_a_connection_does_not_end_it() {
     stage.cluster.apply(&route("sockets", "sockets.example").replace("name: echo", "name: sockets")).unwrap();
     stage.accepted(SITE, "sockets").await;
     let mut tunnel =
-        eventually("the tunnel is open", async || Kept::upgrade(&address, "sockets.example").await.ok())
+        wait_for_async("the tunnel is open", async || Kept::upgrade(&address, "sockets.example").await.ok())
             .await;
-    let mut stream = eventually("TCP is served", async || {
+    let mut stream = wait_for_async("TCP is served", async || {
         let mut stream = Kept::open(&address, PORT).await.ok()?;
         stream.echo("first").await.ok().map(|()| stream)
     })
@@ -73,7 +75,7 @@ async fn what_does_not_concern_a_connection_does_not_end_it() {
 async fn settled(stage: &Stage, address: &str, what: &str) {
     let host: String = what.chars().filter(char::is_ascii_lowercase).chain(".last".chars()).collect();
     stage.cluster.apply(&route("last", &host)).unwrap();
-    eventually(&format!("{host} is served"), async || {
+    wait_for_async(&format!("{host} is served"), async || {
         crate::controller::client::get(address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

@@ -6,11 +6,12 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule, Role};
 use kube::{Api, api::PostParams};
 use portcullis_cluster_testing::rights::{self, Right};
 use portcullis_golang::Module;
+use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     policies::POLICIES,
     site::route,
-    stage::{CONTROLLER, Stage, eventually, status},
+    stage::{CONTROLLER, Stage, status},
 };
 
 /// The name of the role that is the whole cluster's, and of the controller's namespace.
@@ -83,7 +84,7 @@ async fn every_verb_of_every_resource_is_used_and_missed_by_name() {
         unused.retain(|right| !exempt(right));
         unused.is_empty().then_some(())
     };
-    eventually("every right is used", all_used).await;
+    wait_for_async("every right is used", all_used).await;
 }
 
 /// What nothing here makes the controller do: a race alone gives occasion to read a namespace, when the watch that
@@ -140,7 +141,7 @@ async fn replace(roles: &Api<ClusterRole>, role: &ClusterRole) {
 /// Waits until the controller has said something since then.
 async fn says(stage: &Stage, since: usize, what: &str) {
     let said = async || stage.log(CONTROLLER).split_off(since).contains(what).then_some(());
-    eventually(what, said).await;
+    wait_for_async(what, said).await;
 }
 
 /// Waits until warnings since then name all these rights.
@@ -152,7 +153,7 @@ async fn warns_of(stage: &Stage, since: usize, missed: &BTreeSet<Right>) {
             let log = stage.log(CONTROLLER).split_off(since);
             log.lines().any(|line| line.contains(" WARN ") && line.contains(&words))
         };
-        eventually(&format!("a warning: {words}"), async || is_named().then_some(())).await;
+        wait_for_async(&format!("a warning: {words}"), async || is_named().then_some(())).await;
     }
 }
 

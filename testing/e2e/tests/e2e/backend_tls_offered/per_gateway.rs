@@ -7,9 +7,10 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use portcullis_e2e::{Authority, Portcullis, files, http, manifests, ports};
+use portcullis_e2e::{Portcullis, TestCa, files, http, manifests, ports};
+use portcullis_testkit::wait_for;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::version::{TLS12, TLS13};
@@ -22,7 +23,7 @@ const GATEWAYS: [&str; 3] = ["new", "old", "plain"];
 /// A request's path, and the version, cipher suite, group and ALPN protocol of its connection.
 type Report = (String, String);
 
-fn backend(authority: &Authority, versions: &[&'static SupportedProtocolVersion]) -> (u16, Receiver<Report>) {
+fn backend(authority: &TestCa, versions: &[&'static SupportedProtocolVersion]) -> (u16, Receiver<Report>) {
     let pair = authority.issue(&["app.test"]);
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
     let builder = ServerConfig::builder_with_protocol_versions(versions).with_no_client_auth();
@@ -74,7 +75,7 @@ struct Setup {
 }
 
 impl Setup {
-    fn new(authority: &Authority, backend: u16) -> Setup {
+    fn new(authority: &TestCa, backend: u16) -> Setup {
         const API: &str = "gateway.networking.k8s.io/v1";
         let app = json!({ "name": "app", "port": 80 });
         let parents = |section| GATEWAYS.map(|name| json!({ "name": name, "sectionName": section }));
@@ -145,7 +146,7 @@ fn get(port: u16, path: &str) -> u16 {
 
 /// `without_alpn` is what the backend sees of HTTP requests under `alpnProtocols: []`.
 fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
-    let (authority, folder) = (Authority::default(), tempfile::tempdir().unwrap());
+    let (authority, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
     let (backend, reports) = backend(&authority, &[&TLS12, &TLS13]);
     let (setup, file) = (Setup::new(&authority, backend), folder.path().join("all.yaml"));
     let new = json!({ "minVersion": "1.3", "ecdhCurves": ["P-384"], "alpnProtocols": [] });
@@ -164,17 +165,15 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
         assert_eq!(seen, expected.into(), "{}", GATEWAYS[gateway]);
     }
     files::replace(&file, &setup.resources([&new, &new]));
-    let end = Instant::now() + PATIENCE;
     for port in setup.ports[1] {
-        while get(port, "/") != 200 || !reports.recv_timeout(PATIENCE).unwrap().1.starts_with(used[0]) {
-            assert!(Instant::now() < end, "the changed settings are not used");
-            thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
-        }
+        wait_for("the changed settings are used", || {
+            get(port, "/") == 200 && reports.recv_timeout(PATIENCE).unwrap().1.starts_with(used[0])
+        });
     }
 }
 
 fn a_minimum_version_holds_beside_other_gateways(arguments: &[&str]) {
-    let (authority, folder) = (Authority::default(), tempfile::tempdir().unwrap());
+    let (authority, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
     let (backend, _reports) = backend(&authority, &[&TLS12]);
     let (setup, file) = (Setup::new(&authority, backend), folder.path().join("all.yaml"));
     fs::write(&file, setup.resources([&json!({ "minVersion": "1.3" }), &json!({})])).unwrap();

@@ -4,10 +4,10 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::{Authority, files, manifests, ports, program};
+use portcullis_e2e::{TestCa, files, manifests, ports, program};
+use portcullis_testkit::wait_for;
 use quinn::crypto::rustls::QuicClientConfig;
 use serde_json::{Value, json};
 
@@ -111,7 +111,7 @@ async fn over_http2(server: SocketAddr, target: &str) -> u16 {
     response.await.unwrap().status().as_u16()
 }
 
-async fn over_http3(server: SocketAddr, authority: &Authority, target: &str) -> u16 {
+async fn over_http3(server: SocketAddr, authority: &TestCa, target: &str) -> u16 {
     let tls = QuicClientConfig::try_from(authority.client(&[b"h3"])).unwrap();
     let endpoint = quinn::Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let connecting = endpoint.connect_with(quinn::ClientConfig::new(Arc::new(tls)), server, "a.test");
@@ -126,7 +126,7 @@ async fn over_http3(server: SocketAddr, authority: &Authority, target: &str) -> 
 #[test]
 fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::default());
+    let (folder, authority) = (tempfile::tempdir().unwrap(), TestCa::default());
     let (port, quic) = (ports::free(), ports::free());
     let listeners = format!(
         "{{name: http, protocol: HTTP, port: {port}}}, {{name: open, protocol: HTTP, port: {port}, hostname: b.test}}, \
@@ -227,9 +227,5 @@ fn the_check_reaches_open_connections_and_ends_with_the_last_protection() {
 }
 
 fn await_status(expected: u16, mut status: impl FnMut() -> u16) {
-    let end = Instant::now() + Duration::from_secs(30);
-    while status() != expected {
-        assert!(Instant::now() < end, "the status does not become {expected}");
-        std::thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
-    }
+    wait_for(&format!("status {expected}"), || status() == expected);
 }

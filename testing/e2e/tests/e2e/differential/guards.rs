@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::Connection;
-use portcullis_e2e::{Authority, Collector, files, manifests, ports};
+use portcullis_e2e::{Collector, TestCa, files, manifests, ports};
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
@@ -44,7 +44,7 @@ fn a_connection_that_is_older_than_a_guard_is_guarded_and_stays() {
 #[test]
 fn a_connection_that_is_older_than_the_demand_for_certificates_is_misdirected() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), Authority::default());
+    let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
     let listener =
         format!("{{name: s, protocol: HTTPS, port: {port}, tls: {{certificateRefs: [{{name: c}}]}}}}");
     let gateway = manifests::gateway(&listener);
@@ -136,7 +136,7 @@ fn a_refusal_has_the_cors_of_a_rule_without_backends() {
 fn no_connection_reaches_the_hosts_of_another_listener() {
     const LISTENERS: usize = 20;
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), Authority::default());
+    let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
     let host = |number: usize| format!("h{number}.a.test");
     let listener = |number| {
         let tls = "tls: {certificateRefs: [{name: c}]}";

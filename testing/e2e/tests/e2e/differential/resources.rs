@@ -1,7 +1,7 @@
 //! Resources that collide.
 
 use fastrand::Rng;
-use portcullis_e2e::{Authority, manifests, ports};
+use portcullis_e2e::{TestCa, manifests, ports};
 use serde_json::{Value, json};
 
 use crate::differential::requests::SERVER_NAMES;
@@ -14,7 +14,7 @@ const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a
 pub(crate) struct Site {
     pub(crate) clear_port: u16,
     pub(crate) tls_port: u16,
-    pub(crate) authority: Authority,
+    pub(crate) authority: TestCa,
     /// The certificate, and the service that is asked.
     lasting: String,
 }
@@ -26,7 +26,7 @@ pub(crate) fn marker(round: usize) -> String {
 
 impl Site {
     pub(crate) fn new() -> Site {
-        let authority = Authority::default();
+        let authority = TestCa::default();
         let secret = authority.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
         let lasting = secret + &manifests::service("gate", gate::start());
         Site { clear_port: ports::free(), tls_port: ports::free(), authority, lasting }

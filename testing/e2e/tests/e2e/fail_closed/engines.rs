@@ -4,10 +4,11 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Portcullis, files, manifests, ports};
+use portcullis_testkit::wait_for;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -52,7 +53,7 @@ impl Running {
         files::replace(&self.folder.path().join("all.yaml"), &(marker + text));
         let location = format!("//v{}.test", self.version);
         let is_served = || self.send(&self.marker).is_ok_and(|response| response.head.contains(&location));
-        eventually("the reload", is_served);
+        wait_for("the reload", is_served);
     }
 
     /// Writes another file, which [`Running::serve`] leaves alone.
@@ -88,9 +89,9 @@ impl Running {
             [&world.open, &world.covered, &Probe { host: "www.test", path: "/", ..world.covered.clone() }]
         {
             if resolution.reaches(probe) {
-                eventually(&format!("{what}: {probe:?}"), || self.reaches(probe));
+                wait_for(&format!("{what}: {probe:?}"), || self.reaches(probe));
             } else if resolution.binds(probe) {
-                eventually(what, || TcpStream::connect((Ipv4Addr::LOCALHOST, probe.port)).is_ok());
+                wait_for(what, || TcpStream::connect((Ipv4Addr::LOCALHOST, probe.port)).is_ok());
             }
         }
         assert_eq!(self.reaches(&world.covered), resolution.reaches(&world.covered), "{what}");
@@ -103,15 +104,6 @@ fn exchange<S: io::Read + io::Write>(
 ) -> io::Result<portcullis_e2e::http::Answer> {
     connection.send(request.as_bytes())?;
     connection.receive("GET")
-}
-
-/// Reloads have no event that a client could wait for.
-pub(crate) fn eventually(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + Duration::from_secs(30);
-    while !holds() {
-        assert!(Instant::now() < end, "not within 30 s: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 /// Half of the corruptions come as new objects, half as edits of good ones. The backend speaks plaintext, so floors for

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use portcullis_e2e::{Backend, manifests, ports, program};
+use portcullis_testkit::wait_for;
 
-use crate::fail_closed::engines::{Running, eventually};
+use crate::fail_closed::engines::Running;
 use crate::fail_closed::world::Probe;
 
 const ROUTE: &str = "---
@@ -63,13 +64,13 @@ fn added_by_a_reload(envoy: Option<&Path>) {
         let probe = Probe { port, is_tls: false, host: "a.test", path, needs_backend_floor: false };
         running.send(&probe).map(|response| response.status).ok()
     };
-    eventually("the open route", || status("/") == Some(200));
+    wait_for("the open route", || status("/") == Some(200));
     for (path, text, _) in mistakes() {
         running.write("added.yaml", &text);
-        eventually(path, || status(path) == Some(500));
+        wait_for(path, || status(path) == Some(500));
         assert_eq!(status("/"), Some(200), "{path}");
         running.write("added.yaml", "");
-        eventually(path, || status(path) == Some(200));
+        wait_for(path, || status(path) == Some(200));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Random configurations: a Gateway with open routes, and one protection that covers one request.
 
 use fastrand::Rng;
-use portcullis_e2e::{Authority, Backend, Pair};
+use portcullis_e2e::{Backend, CertAndKey, TestCa};
 use serde_json::{Value, json};
 
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
@@ -37,14 +37,14 @@ pub(crate) const GUARDS: [Guard; 10] = [
 
 /// What all worlds share: certificates, and a plaintext backend that responds with `app`.
 pub(crate) struct Site {
-    pub(crate) authority: Authority,
-    certificate: Pair,
+    pub(crate) authority: TestCa,
+    certificate: CertAndKey,
     backend: Backend,
 }
 
 impl Site {
     pub(crate) fn new() -> Site {
-        let authority = Authority::default();
+        let authority = TestCa::default();
         Site {
             certificate: authority.issue(&["admin.test", "www.test"]),
             authority,

@@ -7,9 +7,10 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use portcullis_e2e::{Backend, governed, manifests, ports};
+use portcullis_testkit::wait_for;
 use serde_json::Value;
 
-use crate::output::process::{Process, access_log, eventually, get};
+use crate::output::process::{Process, access_log, get};
 
 const ACCESS_LOG_LOST: &str = "portcullis_access_log_lost_total";
 const LOG_LOST: &str = "portcullis_log_lost_total";
@@ -27,7 +28,7 @@ fn reloads_and_ends(process: &mut Process, resources: &str, port: u16) {
     let backend = Backend::named("new");
     process.signal("-HUP");
     process.reload(&(resources.to_owned() + &manifests::prefix("new", "/new", backend.address.port())));
-    eventually("the reload", || (get(port, "/new", "").text() == "new").then_some(()));
+    wait_for("the reload", || (get(port, "/new", "").text() == "new").then_some(()));
     process.wait_for("/readyz");
     process.terminate();
 }
@@ -64,7 +65,7 @@ fn a_log_on_a_full_disk_counts_its_losses() {
     let mut process = Process::run(&resources, &["--echo"], |command| {
         command.stderr(File::options().write(true).open("/dev/full").unwrap());
     });
-    eventually("a loss", || (process.metric(LOG_LOST) > 0).then_some(()));
+    wait_for("a loss", || (process.metric(LOG_LOST) > 0).then_some(()));
     reloads_and_ends(&mut process, &resources, port);
 }
 
@@ -101,7 +102,7 @@ fn an_access_log_on_a_full_disk_counts_and_logs_its_losses() {
     let resources = manifests::served(port);
     let mut process = Process::run(&resources, &["--echo", "--access-log", "text=/dev/full"], |_| {});
     (0..7).for_each(|_| assert_eq!(get(port, "/", "").status, 200));
-    eventually("seven losses", || (process.metric(ACCESS_LOG_LOST) == 7).then_some(()));
+    wait_for("seven losses", || (process.metric(ACCESS_LOG_LOST) == 7).then_some(()));
     process.wait_for_log("access log lines were lost path=/dev/full");
     process.wait_for_log("No space left on device");
     reloads_and_ends(&mut process, &resources, port);
@@ -117,7 +118,7 @@ fn an_access_log_that_nobody_reads_queues_no_more_than_its_limit() {
     let agent = format!("User-Agent: {}\r\n", "x".repeat(60_000));
     (0..400).for_each(|_| assert_eq!(get(port, "/", &agent).status, 200));
     let most_queued = (16 << 20) / 60_000;
-    eventually("the losses", || (process.metric(ACCESS_LOG_LOST) >= 400 - most_queued).then_some(()));
+    wait_for("the losses", || (process.metric(ACCESS_LOG_LOST) >= 400 - most_queued).then_some(()));
     process.wait_for_log("access log lines were lost path=/dev/stdout lost=1 cause=\"the queue is full\"");
     reloads_and_ends(&mut process, &resources, port);
 }
@@ -132,7 +133,7 @@ fn a_fifo_without_a_reader_stops_nothing() {
         assert!(made.unwrap().success());
     });
     assert_eq!(get(port, "/x", "").status, 200);
-    eventually("a loss in each log", || (process.metric(ACCESS_LOG_LOST) == 2).then_some(()));
+    wait_for("a loss in each log", || (process.metric(ACCESS_LOG_LOST) == 2).then_some(()));
     process.wait_for_log("path=configured lost=1 cause=\"the FIFO has no reader\"");
     reloads_and_ends(&mut process, &resources, port);
 }

@@ -3,9 +3,10 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 
-use portcullis_e2e::{Authority, manifests, ports};
+use portcullis_e2e::{TestCa, manifests, ports};
+use portcullis_testkit::wait_for;
 
-use crate::output::process::{Process, eventually, get, local};
+use crate::output::process::{Process, get, local};
 
 /// The lines about failures, without their times, of a process that is ended for it.
 fn failures(mut process: Process) -> Vec<String> {
@@ -61,7 +62,7 @@ spec:
   targetRefs: [{{group: '', kind: Service, name: a}}]
   validation: {{hostname: a.test, caCertificateRefs: [{{group: '', kind: ConfigMap, name: ca}}]}}
 ",
-        Authority::default().pem()
+        TestCa::default().pem()
     );
     let resources = manifests::http(port) + &manifests::service("a", endpoint.port()) + &policy;
     assert_eq!(
@@ -100,7 +101,7 @@ fn a_tcp_backend_that_refuses_is_logged_once() {
 fn a_udp_backend_that_refuses_is_logged_once() {
     let (port, closed) = (ports::free(), ports::free());
     let (process, client) = (l4("UDP", port, closed), UdpSocket::bind(local(0)).unwrap());
-    eventually("the failure", || {
+    wait_for("the failure", || {
         client.send_to(b"?", local(port)).unwrap();
         process.read("stderr").contains("backend failure").then_some(())
     });

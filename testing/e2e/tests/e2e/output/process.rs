@@ -4,22 +4,10 @@ use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use portcullis_e2e::{files, http, ports, program};
+use portcullis_testkit::wait_for;
 use tempfile::TempDir;
-
-/// Waits for what has no event to wait for.
-pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        match check() {
-            Some(found) => return found,
-            None => assert!(Instant::now() < deadline, "timeout: {what}"),
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
 
 pub(crate) fn local(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
@@ -56,7 +44,7 @@ impl Process {
 
     /// Waits until a path of the admin address responds with 200.
     pub(crate) fn wait_for(&self, path: &str) {
-        eventually(path, || http::get(self.admin, "admin", path).ok().filter(|it| it.status == 200));
+        wait_for(path, || http::get(self.admin, "admin", path).ok().filter(|it| it.status == 200));
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -68,7 +56,7 @@ impl Process {
     }
 
     pub(crate) fn wait_for_log(&self, text: &str) {
-        eventually(text, || self.read("stderr").contains(text).then_some(()));
+        wait_for(text, || self.read("stderr").contains(text).then_some(()));
     }
 
     pub(crate) fn reload(&self, resources: &str) {
@@ -89,7 +77,7 @@ impl Process {
     /// Sends SIGTERM once, and expects a clean exit.
     pub(crate) fn terminate(&mut self) {
         self.signal("-TERM");
-        assert_eq!(eventually("the exit", || self.child.try_wait().unwrap()).code(), Some(0));
+        assert_eq!(wait_for("the exit", || self.child.try_wait().unwrap()).code(), Some(0));
     }
 }
 

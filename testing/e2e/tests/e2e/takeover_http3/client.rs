@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 use h3::client::{RequestStream, SendRequest};
 use h3::error::{Code, StreamError};
 use http::Request;
-use portcullis_e2e::Authority;
+use portcullis_e2e::TestCa;
 use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use tokio::runtime::Runtime;
@@ -58,7 +58,7 @@ impl From<StreamError> for Unanswered {
 }
 
 impl Client {
-    pub(crate) fn new(server: SocketAddr, authority: &Authority) -> Client {
+    pub(crate) fn new(server: SocketAddr, authority: &TestCa) -> Client {
         let tls = QuicClientConfig::try_from(authority.client(&[b"h3"])).unwrap();
         let mut config = quinn::ClientConfig::new(Arc::new(tls));
         let mut transport = quinn::TransportConfig::default();

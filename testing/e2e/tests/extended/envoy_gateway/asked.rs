@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use portcullis_e2e::Authority;
+use portcullis_e2e::TestCa;
 use portcullis_e2e::http::{self, Answer, Connection};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -81,7 +81,7 @@ fn call(address: SocketAddr, host: &str) -> std::io::Result<Answer> {
 }
 
 fn greet(address: SocketAddr, name: &'static str) -> std::io::Result<String> {
-    let config = Authority::default().client(&[]);
+    let config = TestCa::default().client(&[]);
     let mut tls = ClientConnection::new(config, ServerName::try_from(name).unwrap()).unwrap();
     let mut hello = Vec::new();
     tls.write_tls(&mut hello)?;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_e2e::Pair;
+use portcullis_e2e::CertAndKey;
 use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use rustls::pki_types::PrivateKeyDer;
@@ -29,27 +29,27 @@ fn envoy_asks_for_client_certificates() {
 }
 
 fn client_certificates(engine: &[String]) {
-    let (trusted, stranger) = (Authority::default(), Authority::default());
+    let (trusted, stranger) = (TestCa::default(), TestCa::default());
     let tls = "frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: clients}]}}}";
     let certificates: String = trusted.pem().lines().map(|line| format!("    {line}\n")).collect();
     let authorities = format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: clients}}\ndata:\n  ca.crt: |\n{certificates}"
     );
     let world = World::serving(engine, Some(tls), &authorities);
-    let ask = |shown: Option<&Pair>| get(&world, shown);
+    let ask = |shown: Option<&CertAndKey>| get(&world, shown);
     assert_eq!(ask(Some(&trusted.issue(&["client.test"]))), Ok(200));
     assert!(ask(None).is_err(), "nobody is let in without a certificate");
     assert!(ask(Some(&stranger.issue(&["client.test"]))).is_err(), "nor with another authority's");
 }
 
 /// The status of an answer to somebody who shows this certificate.
-fn get(world: &World, shown: Option<&Pair>) -> Result<u16, String> {
+fn get(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let asked = async { tokio::time::timeout(PATIENCE, answer(world, shown)).await };
     runtime.block_on(asked).map_err(|_| "it takes too long".to_owned())?
 }
 
-async fn answer(world: &World, shown: Option<&Pair>) -> Result<u16, String> {
+async fn answer(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
     let failed = |error: &dyn std::fmt::Display| error.to_string();
     let tls = QuicClientConfig::try_from(client(world, shown)).unwrap();
     let endpoint = Endpoint::client(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
@@ -65,7 +65,7 @@ async fn answer(world: &World, shown: Option<&Pair>) -> Result<u16, String> {
     Ok(response.status().as_u16())
 }
 
-fn client(world: &World, shown: Option<&Pair>) -> ClientConfig {
+fn client(world: &World, shown: Option<&CertAndKey>) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(rustls::pki_types::CertificateDer::from_pem_file(world.authority()).unwrap()).unwrap();
     let config = ClientConfig::builder().with_root_certificates(roots);

@@ -1,9 +1,8 @@
 //! WebSockets that say nothing while everything beside them changes.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::thread;
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
@@ -17,21 +16,14 @@ const CHANGES: usize = 2000;
 
 /// A backend that says back what is said.
 fn backend() -> SocketAddr {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    thread::spawn(move || {
-        while let Ok((stream, _)) = listener.accept() {
-            thread::spawn(move || {
-                let Ok(mut socket) = tungstenite::accept(stream) else { return };
-                while let Ok(message) = socket.read() {
-                    if socket.send(message).is_err() {
-                        return;
-                    }
-                }
-            });
+    portcullis_testkit::backend::spawn(|stream| {
+        let Ok(mut socket) = tungstenite::accept(stream) else { return };
+        while let Ok(message) = socket.read() {
+            if socket.send(message).is_err() {
+                return;
+            }
         }
-    });
-    address
+    })
 }
 
 /// A route of the host under load to the backend, by its path.

@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::certificates::{Authority, Pair};
 use portcullis_e2e::files::replace;
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Backend, Portcullis, ports};
+use portcullis_testkit::{CertAndKey, TestCa};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
@@ -54,8 +54,8 @@ pub(crate) struct World {
     folder: TempDir,
     history: Arc<History>,
     backends: Vec<Backend>,
-    authority: Authority,
-    certificate: Pair,
+    authority: TestCa,
+    certificate: CertAndKey,
     http: u16,
     https: u16,
     beside: bool,
@@ -66,7 +66,7 @@ pub(crate) struct World {
 impl World {
     /// Writes the first versions and starts the proxy.
     pub(crate) fn start(history: Arc<History>) -> World {
-        let authority = Authority::default();
+        let authority = TestCa::default();
         let certificate = authority.issue(&[HOST]);
         let backends = (0..BACKENDS).map(|number| Backend::named(&number.to_string())).collect();
         let folder = tempfile::tempdir().unwrap();
@@ -105,7 +105,7 @@ impl World {
     }
 
     /// The authority of its certificates.
-    pub(crate) fn authority(&self) -> &Authority {
+    pub(crate) fn authority(&self) -> &TestCa {
         &self.authority
     }
 

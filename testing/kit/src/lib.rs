@@ -1,0 +1,29 @@
+//! Fixtures shared by the tests of all crates.
+//!
+//! - [`certificates`]: a test CA, and certificates with chosen names, keys and validity.
+//! - [`model`]: builders for `portcullis-model` values.
+//! - [`wait`]: polling for a condition that has no event to await.
+//! - [`backend`]: mock backends on loopback.
+//! - [`ports`]: free ports that no other test process is given.
+//!
+//! Everything here panics on failure. The unit tests of `portcullis-model` are compiled as a separate copy of that
+//! crate, so they can only use the items that have no model type in their signature.
+#![forbid(unsafe_code)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    reason = "a test fails by panicking"
+)]
+
+pub mod backend;
+pub mod certificates;
+pub mod model;
+pub mod ports;
+pub mod wait;
+
+pub use backend::Backend;
+pub use certificates::{CertAndKey, CertificateBuilder, KeyAlgorithm, TestCa};
+pub use model::ListenerBuilder;
+pub use wait::{eventually, wait_for, wait_for_async, wait_within};
