@@ -18,7 +18,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
     ("portcullis-resolve", &["portcullis-api", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
-    ("portcullis-proxy", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
+    ("portcullis-filters", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
+    (
+        "portcullis-proxy",
+        &["portcullis-filters", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+    ),
     ("portcullis-ads", &["portcullis-model"]),
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
     // `wire` only for the deprecated re-exports.

@@ -1,23 +1,22 @@
-//! One request and its answer, whatever version of HTTP the client speaks.
+//! One request and its response, for any HTTP version of the client.
 //!
-//! Read in this order: [`prerouting`] (what a listener does with every request), [`route`] (which rule), [`identity`] (who asks), [`auth`] (whether it may pass), [`forward`] (to which endpoint),
-//! [`attempts`] (and again if that is safe), [`endpoint`] (over which version), [`relay`] (both bodies, in one task),
-//! [`mirror`] (copies), [`answer`] (what the proxy says itself).
+//! Read in this order: [`identity`] (forwarding headers), [`route`] (route matching), [`filters`] (the request hooks),
+//! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in one task),
+//! [`response`] (the way out, and local replies), [`mirror`] (mirrored requests).
 
-mod answer;
-mod asked;
 mod attempts;
-mod auth;
 mod call;
 mod deadlines;
 mod endpoint;
+mod filters;
 mod forward;
 mod identity;
 mod mirror;
 mod outgoing;
-mod prerouting;
 mod relay;
+mod response;
 mod route;
+mod subrequest;
 pub(crate) mod websocket;
 
 use std::rc::Rc;
@@ -31,12 +30,14 @@ pub(crate) use call::call;
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
+use self::filters::{RequestFilters, RequestHooks, run_request_hooks};
+use self::response::{Local, send_local};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{CompiledAction, CompiledTarget, Refusal};
-use crate::tables::{CompiledRule, ServedPort};
+use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{Record, Seen, Summary};
 use crate::timer::Timer;
 use crate::upstream::UpstreamStream;
@@ -122,14 +123,18 @@ pub(crate) async fn run<D: Downstream>(
     if around.worker.shared.access_log.is_some() {
         record.summary = Some(Summary::of(&scratch.request));
     }
-    match attempt(around, scratch, down, record).await {
+    let filters = &mut RequestFilters::default();
+    match handle(around, scratch, down, record, filters).await {
         Ok(ended) => Ok(ended),
         Err(failure) => {
             record.reason = failure.error.reason;
             let mut error = failure.error;
             if !down.begun() && error.reason != Reason::ClientClosed {
-                let answered = answer::failure(scratch, down, record, failure.status, around).await;
-                error = answered.err().unwrap_or(error);
+                let local = filters
+                    .take_response()
+                    .unwrap_or(Local::Error { status: failure.status, reason: error.reason });
+                error =
+                    send_local(around, scratch, down, record, filters, local).await.err().unwrap_or(error);
             }
             if !down.begun() {
                 record.status = 0; // that of an answer which did not come to be
@@ -157,55 +162,67 @@ impl From<&Refusal> for Failed {
     }
 }
 
-async fn attempt<D: Downstream>(
+async fn handle<D: Downstream>(
     around: &Surroundings<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
+    filters: &mut RequestFilters,
 ) -> Result<Ended, Failed> {
     identity::settle(around, &mut scratch.request, record);
     if let Some(logs) = around.served.and_then(|served| served.logs.as_ref()) {
         record.seen = Some(Box::new(Seen::of(logs, &scratch.request, around.client, around.worker)));
     }
-    if let Some(served) = around.served.filter(|served| !served.preroutings.is_empty())
-        && !Box::pin(prerouting::run(around, served, scratch, down, record)).await?
-    {
-        return Ok(Ended::Answered);
-    }
-    let routed = route::route(around, &mut scratch.request, record)?;
-    let rule: &CompiledRule = routed.entry.compiled();
-    if let Some(cors) = rule.treatment.filters.cors() {
-        cors.decide(&scratch.request, &mut scratch.cors);
-        if routed.preflight {
-            cors.decide_preflight(&scratch.request, &mut scratch.cors);
-            record.reason = Reason::Preflight;
-            answer::preflight(scratch, down, record, around).await?;
+    // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
+    if let Some(bound) = listener_chain(around, scratch, record)? {
+        let hooks = RequestHooks { bound, request_timeout: None, is_preflight: false };
+        if !Box::pin(run_request_hooks(around, scratch, down, record, filters, hooks)).await? {
             return Ok(Ended::Answered);
         }
     }
-    if !matches!(rule.action, CompiledAction::Fail(_)) {
-        for ask in &rule.asks {
-            // Apart, so that the task of a client's connection is no larger for it.
-            if !Box::pin(auth::ask(around, scratch, down, record, ask)).await? {
-                return Ok(Ended::Answered);
-            }
+    let route::Routed { entry, prefix_len, preflight } = route::route(around, &mut scratch.request, record)?;
+    let CompiledRule { treatment, action } = entry.compiled();
+    if let Some(bound) = treatment.filters.request_hooks() {
+        let hooks =
+            RequestHooks { bound, request_timeout: treatment.request_timeout, is_preflight: preflight };
+        if !Box::pin(run_request_hooks(around, scratch, down, record, filters, hooks)).await? {
+            return Ok(Ended::Answered);
         }
     }
-    match &rule.action {
+    match action {
         CompiledAction::Fail(refusal) => Err(refusal.into()),
         CompiledAction::Redirect(redirect) => {
-            record.reason = Reason::Redirect;
-            answer::redirect(scratch, down, record, (redirect, rule), routed.prefix_len, around).await?;
+            let local = Local::Redirect { redirect, prefix_len, router: treatment.filters.router() };
+            send_local(around, scratch, down, record, filters, local).await?;
             Ok(Ended::Answered)
         }
         CompiledAction::Forward(shares) => {
             let backend = shares.pinned(&around.client.pinned).or_else(|| shares.next(around.worker.index));
             let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
-            if !rule.mirrors.is_empty() && matches!(backend.target, CompiledTarget::Cluster(_)) {
-                mirror::begin(around, scratch, rule, routed.prefix_len);
+            if let (Some(bound), CompiledTarget::Cluster(_)) = (treatment.filters.chain(), &backend.target) {
+                mirror::begin(around, scratch, bound, prefix_len);
             }
-            let backend = (&rule.treatment, backend);
-            forward::forward(around, scratch, down, record, backend, routed.prefix_len).await
+            forward::forward(around, scratch, down, record, filters, (treatment, backend), prefix_len).await
         }
+    }
+}
+
+/// The filters of the request's listener, if it has any.
+///
+/// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the result. They
+/// cannot change the host, so the listener stays the same.
+fn listener_chain<'s>(
+    around: &Surroundings<'s>,
+    scratch: &mut Scratch,
+    record: &mut Record,
+) -> Result<Option<&'s BoundChain>, Failed> {
+    let Some(served) = around.served.filter(|served| !served.listener_filters.is_empty()) else {
+        return Ok(None);
+    };
+    let listener = route::enter(around, &mut scratch.request, record)?;
+    match served.listener_filters.of(listener) {
+        None => Ok(None),
+        Some(Ok(filters)) => Ok(filters.request_hooks()),
+        Some(Err(refusal)) => Err(refusal.into()),
     }
 }

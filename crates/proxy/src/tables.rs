@@ -2,7 +2,7 @@
 
 mod build;
 mod clusters;
-mod prerouting;
+mod filters;
 pub(crate) mod rule;
 mod samples;
 
@@ -14,7 +14,7 @@ use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use build::Builder;
 pub(crate) use clusters::Clusters;
-pub(crate) use prerouting::{Prerouting, Preroutings};
+pub(crate) use filters::{BoundChain, ListenerChains};
 pub(crate) use rule::CompiledRule;
 
 use crate::l4::L4Port;
@@ -48,8 +48,8 @@ pub(crate) struct ServedPort {
     pub(crate) table: Arc<PortTable<CompiledRule>>,
     /// What is to be seen of requests for the listeners' logs, if there are any.
     pub(crate) logs: Option<Arc<PortLogs>>,
-    /// What runs on requests before the table is asked.
-    pub(crate) preroutings: Preroutings,
+    /// Filters that run before route matching.
+    pub(crate) listener_filters: ListenerChains,
     pub(crate) tls: TlsPort,
     /// What is below HTTP.
     pub(crate) l4: L4Port,

@@ -86,6 +86,7 @@ impl<T> ListenerTable<T> {
         let certificate = |listener: &Listener| listener.client_certificate.as_ref().map(Arc::as_ptr);
         let same_settings = old.port == listener.port
             && old.route_order == listener.route_order
+            && old.tuning.filter_order == listener.tuning.filter_order
             && old.backend_tls == listener.backend_tls
             && certificate(old) == certificate(listener);
         if !same_settings || scheme(old) != scheme(listener) {

@@ -4,13 +4,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use portcullis_filters::{Subresponse, grpc};
 use portcullis_http1::{RequestHead, Version};
 
-use super::asked::{Answer, Asked};
+use super::filters::RequestFilters;
 use super::forward::forward;
+use super::subrequest::SubrequestClient;
 use super::{Client, Surroundings};
 use crate::buffers::READ;
-use crate::grpc;
 use crate::tables::rule::{Backend, Treatment};
 use crate::telemetry::Record;
 use crate::worker::Worker;
@@ -26,14 +27,22 @@ pub(crate) async fn call(
     let around = Surroundings { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let mut asked = Asked::new(None, body, READ);
+    let mut caller = SubrequestClient::new(None, body, READ);
     let mut record = Record::new(client.address, Version::Http2);
     let treatment = Treatment { request_timeout: Some(timeout), ..Treatment::default() };
-    let forwarded =
-        forward(&around, &mut scratch, &mut asked, &mut record, (&treatment, backend), None).await;
+    let forwarded = forward(
+        &around,
+        &mut scratch,
+        &mut caller,
+        &mut record,
+        &mut RequestFilters::default(),
+        (&treatment, backend),
+        None,
+    )
+    .await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
-    let Answer { head, body, trailers } = asked.answer().ok_or("no answer")?;
+    let Subresponse { head, body, trailers } = caller.into_response().ok_or("no answer")?;
     grpc::reply(&head, &trailers, &body).map(drop).ok_or_else(|| {
         let said = |name: &[u8]| {
             String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))

@@ -5,7 +5,8 @@ mod http2;
 
 use std::task::{Context, Poll};
 
-use portcullis_http1::Framing;
+use bytes::Bytes;
+use portcullis_http1::{Fields, Framing};
 
 pub(super) use self::http1::Http1;
 pub(super) use self::http2::Http2;
@@ -28,12 +29,12 @@ pub(super) trait Endpoint {
     -> Poll<Result<Framing, ProxyError>>;
 
     /// Passes on some of the answer's body for which the client has this much room, or its end.
-    fn poll_body<D: Downstream>(
+    fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
         scratch: &mut Scratch,
         room: usize,
-        down: &mut D,
+        sink: &mut S,
     ) -> Poll<Result<Passed, ProxyError>>;
 
     /// Whether nothing but its end is left of the answer, for which the client needs no room.
@@ -52,4 +53,27 @@ pub(super) enum Passed {
     Data(usize),
     /// Its end.
     End,
+}
+
+/// Where a response body goes: straight to the client, or to the filters.
+pub(super) trait BodySink {
+    fn write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError>;
+
+    fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError>;
+
+    fn finish(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError>;
+}
+
+impl<D: Downstream> BodySink for D {
+    fn write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+        self.pass(cx, data)
+    }
+
+    fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+        self.shared(data)
+    }
+
+    fn finish(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
+        self.end(trailers)
+    }
 }

@@ -7,17 +7,18 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
 use portcullis_model::Retry;
 
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
+use super::filters::RequestFilters;
 use super::relay::{Outcome, Relay};
 use super::{Downstream, Ended, Failed, Surroundings};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
-use crate::filters::{Filters, rewritten};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::Treatment;
@@ -31,6 +32,7 @@ pub(super) async fn forward<D: Downstream>(
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
+    filters: &mut RequestFilters,
     (rule, backend): (&Treatment, &Backend),
     prefix_len: Option<usize>,
 ) -> Result<Ended, Failed> {
@@ -41,7 +43,10 @@ pub(super) async fn forward<D: Downstream>(
             return Err(Failed { error, status: refusal.status });
         }
     };
-    filter(&mut scratch.request, &[&rule.filters, &backend.filters], prefix_len);
+    let routers = [rule.filters.router(), backend.filters.router()];
+    if routers.iter().any(Option::is_some) {
+        RouterStep::on_request(routers, &mut scratch.request, prefix_len);
+    }
     if !scratch.outgoing.is_held() {
         scratch.outgoing.start(&scratch.request)?;
     }
@@ -50,7 +55,7 @@ pub(super) async fn forward<D: Downstream>(
     }
     let mut attempts = Attempts::new(around, scratch, (rule, cluster), record.started)?;
     loop {
-        let outcome = attempt(around, scratch, down, record, backend, &mut attempts).await;
+        let outcome = attempt(around, scratch, down, record, filters, backend, &mut attempts).await;
         if let Some(trace) = record.trace() {
             trace.attempt_ends(match &outcome {
                 Ok(ended) => ended.is_none().then_some("retried"),
@@ -89,6 +94,7 @@ async fn attempt<D: Downstream>(
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
+    filters: &mut RequestFilters,
     backend: &Backend,
     attempts: &mut Attempts<'_>,
 ) -> Result<Option<Ended>, ProxyError> {
@@ -114,13 +120,13 @@ async fn attempt<D: Downstream>(
     };
     let exchange = Exchange {
         around,
-        filters: (attempts.rule, backend),
+        routers: [attempts.rule.filters.router(), backend.filters.router()],
         policy,
         cluster: attempts.cluster,
         target,
         deadlines,
     };
-    let ended = exchange.run(scratch, down, record, connected).await;
+    let ended = exchange.run(scratch, down, record, filters, connected).await;
     ended.inspect_err(|error| exchange.target.target.health.note_failure(error))
 }
 
@@ -135,7 +141,7 @@ fn reuse(around: &Surroundings<'_>, target: &LocalTarget, wish: Wish) -> Option<
 /// What an attempt happens in.
 struct Exchange<'a> {
     around: &'a Surroundings<'a>,
-    filters: (&'a Treatment, &'a Backend),
+    routers: [Option<&'a RouterStep>; 2],
     /// What is to be tried again; none if nothing is.
     policy: Option<&'a Retry>,
     cluster: &'a Cluster,
@@ -150,6 +156,7 @@ impl Exchange<'_> {
         scratch: &mut Scratch,
         down: &mut D,
         record: &mut Record,
+        filters: &mut RequestFilters,
         connected: Connected,
     ) -> Result<Option<Ended>, ProxyError> {
         let worker = self.around.worker;
@@ -157,7 +164,7 @@ impl Exchange<'_> {
         match connected {
             Connected::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
-                let (endpoint, outcome) = self.relay(scratch, down, record, endpoint).await?;
+                let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;
                 if outcome.again {
                     return Ok(None); // its connection goes, and with it an answer of any length
                 }
@@ -172,7 +179,8 @@ impl Exchange<'_> {
             Connected::Http2(place) => {
                 let endpoint = Http2::new(place, Rc::clone(&self.target), limits);
                 // Apart, so that the task of a client's connection is no larger for it.
-                let (endpoint, outcome) = Box::pin(self.relay(scratch, down, record, endpoint)).await?;
+                let (endpoint, outcome) =
+                    Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
                 if outcome.again {
                     endpoint.abandon(true);
                     return Ok(None);
@@ -204,6 +212,7 @@ impl Exchange<'_> {
         scratch: &mut Scratch,
         down: &mut D,
         record: &mut Record,
+        filters: &mut RequestFilters,
         endpoint: E,
     ) -> Result<(E, Outcome), ProxyError> {
         if !scratch.outgoing.begin(&scratch.request, E::WIRE) {
@@ -214,7 +223,7 @@ impl Exchange<'_> {
             scratch,
             down,
             record,
-            (self.filters, self.policy),
+            (filters, self.routers, self.policy),
             endpoint,
             self.deadlines,
         );
@@ -228,17 +237,6 @@ impl Exchange<'_> {
             }
         }
     }
-}
-
-/// Applies filters, the rule's before the backend's. Of two path changes the last holds: both mean the path that the
-/// rule matched.
-pub(super) fn filter(head: &mut RequestHead, filters: &[&Filters], prefix_len: Option<usize>) {
-    if let Some(change) = filters.iter().rev().find_map(|filters| filters.path()) {
-        let path = std::str::from_utf8(head.path()).unwrap_or("/");
-        let path = rewritten(change, path, prefix_len).into_owned();
-        head.set_path(path.as_bytes());
-    }
-    filters.iter().for_each(|filters| filters.on_request(head));
 }
 
 /// How long an endpoint that cannot be connected to must have had, for that to be told of it: the time after which a

@@ -7,45 +7,40 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
+use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
 use self::queue::Queue;
 pub(super) use self::queue::Tap;
-use super::forward::{filter, forward};
+use super::filters::RequestFilters;
+use super::forward::forward;
 use super::{Client, Downstream, Outgoing, Surroundings};
 use crate::buffers::READ;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::CompiledRule;
-use crate::tables::rule::CompiledMirror;
+use crate::tables::BoundChain;
+use crate::tables::rule::{Backend, Treatment};
 use crate::telemetry::Record;
 use crate::timer::Timer;
 use crate::worker::Worker;
 
-/// Begins the copies of a request, as the rule's filters would leave it. Its body reaches them through `scratch`.
+/// Starts the mirrored copies of a request. They receive its body through `scratch`.
 pub(super) fn begin(
     around: &Surroundings<'_>,
     scratch: &mut Scratch,
-    rule: &CompiledRule,
+    bound: &BoundChain,
     prefix_len: Option<usize>,
 ) {
-    if scratch.request.upgrade().is_some() {
-        return; // what goes through a tunnel is no request
-    }
-    for mirror in &rule.mirrors {
-        let worker = around.worker;
-        if !mirror.share.takes(worker.random()) {
-            continue;
-        }
+    let (worker, router) = (around.worker, bound.chain.router());
+    for mirror in
+        router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
+    {
         let Some(place) = worker.mirrored.take() else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
         worker.metrics.mirrored.add(1);
-        let mut head = scratch.request.clone();
-        head.fields.remove_known(Known::Expect); // the body comes without being asked for
-        filter(&mut head, &[&rule.treatment.filters], prefix_len);
+        let head = router.mirrored_head(&scratch.request, prefix_len);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let queue = Queue::new(&worker.copies, limit, head.framing() == Framing::None);
         scratch.outgoing.tap(Tap::new(&queue));
@@ -58,7 +53,7 @@ pub(super) fn begin(
 }
 
 /// Sends a copy and drops its answer.
-async fn send(worker: &Rc<Worker>, mirror: &CompiledMirror, head: RequestHead, queue: Rc<Queue>) {
+async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: Rc<Queue>) {
     let timer = worker.timer();
     // Nothing is asked of the client: what the gateway says of it stands in the head.
     let client = Client::nobody();
@@ -74,8 +69,18 @@ async fn send(worker: &Rc<Worker>, mirror: &CompiledMirror, head: RequestHead, q
         taken: 0,
     };
     let mut record = Record::new(client.address, Version::Http11);
-    let backend = (&mirror.treatment, &mirror.backend);
-    match forward(&around, &mut scratch, &mut copy, &mut record, backend, None).await {
+    let backend = (&Treatment::default(), mirror);
+    match forward(
+        &around,
+        &mut scratch,
+        &mut copy,
+        &mut record,
+        &mut RequestFilters::default(),
+        backend,
+        None,
+    )
+    .await
+    {
         Ok(_) => worker.scratches.give_back(scratch),
         Err(_) => worker.metrics.mirrors_lost.add(1),
     }

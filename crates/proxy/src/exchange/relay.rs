@@ -3,20 +3,21 @@
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use portcullis_filters::RouterStep;
 use portcullis_http1::{Framing, Known};
 use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
 
-use super::answer::{announce, explain};
 use super::attempts::LOOK;
 use super::deadlines::{Deadlines, Silence};
 use super::endpoint::{Endpoint, Passed};
+use super::filters::RequestFilters;
+use super::response::{BodyWriter, HeadOptions, poll_send_head};
 use super::{Downstream, Surroundings, websocket};
+use crate::buffers::READ;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::Backend;
-use crate::tables::rule::Treatment;
 use crate::telemetry::Record;
 
 /// The status of a gRPC server that cannot take calls now.
@@ -28,7 +29,10 @@ pub(super) struct Relay<'a, D, E> {
     scratch: &'a mut Scratch,
     down: &'a mut D,
     record: &'a mut Record,
-    filters: (&'a Treatment, &'a Backend),
+    filters: &'a mut RequestFilters,
+    head: HeadOptions<'a>,
+    /// Only for a body that filters want to see.
+    body: Option<Box<BodyWriter>>,
     policy: Option<&'a Retry>,
     endpoint: E,
     deadlines: Deadlines,
@@ -58,7 +62,9 @@ pub(super) struct Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Head,
+    SendHead,
     Body,
+    FilteredBody,
     Flush,
     Switch,
     Again,
@@ -81,7 +87,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         scratch: &'a mut Scratch,
         down: &'a mut D,
         record: &'a mut Record,
-        (filters, policy): ((&'a Treatment, &'a Backend), Option<&'a Retry>),
+        (filters, routers, policy): (&'a mut RequestFilters, [Option<&'a RouterStep>; 2], Option<&'a Retry>),
         endpoint: E,
         deadlines: Deadlines,
     ) -> Relay<'a, D, E> {
@@ -97,6 +103,13 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             down,
             record,
             filters,
+            head: HeadOptions {
+                framing: Framing::None,
+                routers: Some(routers),
+                is_local: false,
+                request_ended: false,
+            },
+            body: None,
             policy,
             endpoint,
             deadlines,
@@ -183,7 +196,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         loop {
             let waiting = match self.state {
                 State::Head => self.poll_head(cx)?,
+                State::SendHead => self.poll_send_head(cx)?,
                 State::Body => self.poll_body(cx)?,
+                State::FilteredBody => self.poll_filtered_body(cx)?,
                 State::Again => return Ok(None),
                 State::Flush | State::Switch => match self.down.poll_flush(cx)? {
                     Poll::Ready(()) => return Ok(None),
@@ -217,9 +232,8 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(None)
     }
 
-    /// The answer's head is here: filters, then on to the client.
+    /// Decides whether the final response head is rejected, retried or sent to the client.
     fn begin(&mut self, framing: Framing) -> Result<(), ProxyError> {
-        let (rule, backend) = self.filters;
         if let Some(endpoint) = &self.record.endpoint {
             endpoint.target.health.succeeded();
         }
@@ -238,19 +252,25 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
         self.scratch.outgoing.commit();
         self.scratch.response.strip_hop_by_hop();
-        self.scratch.settle_answer();
-        rule.filters.on_response(&mut self.scratch.response);
-        backend.filters.on_response(&mut self.scratch.response);
-        self.record.answered(&self.scratch.response);
-        explain(self.scratch, self.record, self.around);
-        announce(&mut self.scratch.response, self.around);
-        self.down.begin(&self.scratch.response, framing, self.request_sent)?;
         self.scratch.decoder.start(framing);
-        self.state = match framing {
+        (self.head.framing, self.state) = (framing, State::SendHead);
+        Ok(())
+    }
+
+    fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
+        self.head.request_ended = self.request_sent;
+        let response = &mut self.scratch.response;
+        if poll_send_head(cx, self.around, response, self.down, self.record, self.filters, &mut self.head)?
+            .is_pending()
+        {
+            return Ok(Some(Waiting::Answer));
+        }
+        self.state = match self.head.framing {
             Framing::Tunnel => State::Switch,
+            _ if self.filters.active.filters_response_body() => State::FilteredBody,
             _ => State::Body,
         };
-        Ok(())
+        Ok(None)
     }
 
     /// Whether the answer is one after which the rule has the request tried again, and that is possible: of these
@@ -276,6 +296,21 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             Poll::Pending => return Ok(Some(Waiting::Answer)),
         }
         Ok(None)
+    }
+
+    /// The same for a body that passes through filters.
+    #[inline(never)]
+    fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
+        let body = &mut **self.body.get_or_insert_default();
+        if body.poll_write(cx, self.down, self.record, self.filters)?.is_pending() {
+            return Ok(Some(if body.is_filtering() { Waiting::Answer } else { Waiting::Client }));
+        }
+        if body.is_ended() {
+            self.state = State::Flush;
+            return Ok(None);
+        }
+        let received = self.endpoint.poll_body(cx, self.scratch, READ, body)?;
+        Ok(received.is_pending().then_some(Waiting::Answer))
     }
 
     /// Ends the exchange when the rule's time is over, or one side has been silent for too long: the client that

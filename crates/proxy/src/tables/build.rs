@@ -84,7 +84,7 @@ impl Builder {
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::of(&samples, &self.clusters),
-            preroutings: before.preroutings.update(&changes, &self.clusters),
+            listener_filters: before.listener_filters.update(&changes, &self.clusters),
             tls: before.tls.update(&changes, transport, self.port_offset),
             l4: before.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::of(listener);

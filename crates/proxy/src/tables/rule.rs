@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use portcullis_model::{
-    Action, ClusterKey, ExternalAuth, Failure, Listener, Mirror, MirrorShare, Retry, Rule, Target,
-    WeightedBackend,
-};
+use portcullis_filters::CompiledRedirect;
+use portcullis_model::{Action, ClusterKey, Failure, Listener, Retry, Rule, Target, WeightedBackend};
 use portcullis_routing::Scheme;
 use smallvec::SmallVec;
 
 use super::clusters::Clusters;
-use crate::filters::{CompiledAuth, CompiledRedirect, Filters};
+use super::filters::Filters;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 
@@ -20,10 +18,6 @@ use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 #[derive(Debug)]
 pub(crate) struct CompiledRule {
     pub(crate) treatment: Treatment,
-    /// Who is asked whether a request may pass.
-    pub(crate) asks: Box<[CompiledAsk]>,
-    /// Where copies of requests go.
-    pub(crate) mirrors: Box<[Arc<CompiledMirror>]>,
     pub(crate) action: CompiledAction,
 }
 
@@ -34,24 +28,6 @@ pub(crate) struct Treatment {
     pub(crate) request_timeout: Option<Duration>,
     pub(crate) backend_timeout: Option<Duration>,
     pub(crate) retry: Option<Box<Retry>>,
-}
-
-/// Who is asked whether a request may pass.
-#[derive(Debug)]
-pub(crate) struct CompiledAsk {
-    pub(crate) filter: CompiledAuth,
-    /// The rule's time, if a rule has the filter, and neither filters nor retries.
-    pub(crate) treatment: Treatment,
-    pub(crate) backend: Backend,
-}
-
-/// Where copies of some requests go.
-#[derive(Debug)]
-pub(crate) struct CompiledMirror {
-    pub(crate) share: MirrorShare,
-    /// Neither filters nor retries.
-    pub(crate) treatment: Treatment,
-    pub(crate) backend: Backend,
 }
 
 #[derive(Debug)]
@@ -117,66 +93,53 @@ impl CompiledRule {
         port_offset: u16,
         workers: usize,
     ) -> CompiledRule {
-        let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // below HTTP there are no rules
         let gateway = GatewayTls::of(listener);
-        let request_timeout = rule.timeouts.request;
-        let asks = rule.auths().map(|auth| CompiledAsk::compile(auth, request_timeout, clusters, &gateway));
-        let asks: Option<Box<[CompiledAsk]>> = asks.collect();
-        let asks_none = asks.is_none();
-        CompiledRule {
-            treatment: Treatment {
-                filters: Filters::compile(&rule.filters),
-                request_timeout,
-                backend_timeout: rule.timeouts.backend_request,
-                retry: rule.retry.clone().map(Box::new),
-            },
-            asks: asks.unwrap_or_default(),
-            mirrors: rule
-                .mirrors()
-                .map(|mirror| CompiledMirror::compile(mirror, clusters, &gateway))
-                .collect(),
-            action: match &rule.action {
-                // What cannot be asked cannot let anything pass.
-                _ if asks_none => CompiledAction::Fail(Refusal { status: 500, reason: Reason::RuleInvalid }),
-                Action::Forward(forward) => {
-                    CompiledAction::Forward(Shares::compile(&forward.backends, clusters, &gateway, workers))
+        let chain = listener.filter_chain(rule, None).rule;
+        // A rule that fails every request calls no service, but its other filters still apply to the error response.
+        let without_services = || {
+            let local = chain.iter().copied().filter(|filter| filter.cluster().is_none());
+            Filters::compile(local, clusters, &gateway).unwrap_or_default()
+        };
+        let action = match &rule.action {
+            Action::Forward(forward) => {
+                CompiledAction::Forward(Shares::compile(&forward.backends, clusters, &gateway, workers))
+            }
+            Action::Redirect(redirect) => {
+                let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
+                match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
+                    Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
+                    Err(error) => CompiledAction::invalid(rule, &error),
                 }
-                Action::Redirect(redirect) => {
-                    match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
-                        Ok(redirect) => CompiledAction::Redirect(Box::new(redirect)),
-                        Err(error) => {
-                            let (route, rule) = (&rule.id.route, rule.id.index);
-                            tracing::warn!(%route, rule, %error, "a rule answers 500");
-                            CompiledAction::Fail(Refusal { status: 500, reason: Reason::RuleInvalid })
-                        }
-                    }
-                }
-                Action::Fail(failure) => CompiledAction::Fail(failure.into()),
+            }
+            Action::Fail(failure) => CompiledAction::Fail(failure.into()),
+        };
+        let (filters, action) = match action {
+            CompiledAction::Fail(_) => (without_services(), action),
+            _ => match Filters::compile(chain.iter().copied(), clusters, &gateway) {
+                Ok(filters) => (filters, action),
+                Err(error) => (without_services(), CompiledAction::invalid(rule, &error)),
             },
-        }
+        };
+        let treatment = Treatment {
+            filters,
+            request_timeout: rule.timeouts.request,
+            backend_timeout: rule.timeouts.backend_request,
+            retry: rule.retry.clone().map(Box::new),
+        };
+        CompiledRule { treatment, action }
     }
 }
 
-impl CompiledAsk {
-    pub(super) fn compile(
-        auth: &ExternalAuth,
-        request_timeout: Option<Duration>,
-        clusters: &Clusters,
-        gateway: &GatewayTls,
-    ) -> Option<CompiledAsk> {
-        Some(CompiledAsk {
-            filter: CompiledAuth::compile(auth).ok()?,
-            treatment: Treatment { request_timeout, ..Treatment::default() },
-            backend: Backend::plain(&auth.cluster, clusters, gateway),
-        })
+impl CompiledAction {
+    fn invalid(rule: &Rule, error: &dyn std::error::Error) -> CompiledAction {
+        let (route, rule) = (&rule.id.route, rule.id.index);
+        tracing::warn!(%route, rule, %error, "invalid rule: its requests get status 500");
+        CompiledAction::Fail(Refusal::RULE_INVALID)
     }
 }
 
-impl CompiledMirror {
-    fn compile(mirror: &Mirror, clusters: &Clusters, gateway: &GatewayTls) -> Arc<CompiledMirror> {
-        let backend = Backend::plain(&mirror.cluster, clusters, gateway);
-        Arc::new(CompiledMirror { share: mirror.share, treatment: Treatment::default(), backend })
-    }
+impl Refusal {
+    const RULE_INVALID: Refusal = Refusal { status: 500, reason: Reason::RuleInvalid };
 }
 
 impl From<&Failure> for Refusal {
@@ -195,8 +158,16 @@ impl Backend {
     }
 
     fn compile(backend: &WeightedBackend, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
+        // A backend is selected after the request hooks have run, so it can only have filters of the router's step.
+        let filters = Filters::compile(&backend.filters, clusters, gateway).ok();
+        let Some(filters) = filters.filter(|filters| filters.request_hooks().is_none()) else {
+            return Backend {
+                filters: Filters::default(),
+                target: CompiledTarget::Fail(Refusal::RULE_INVALID),
+            };
+        };
         Backend {
-            filters: Filters::compile(&backend.filters),
+            filters,
             target: match &backend.target {
                 Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway)),
                 Target::Fail(failure) => CompiledTarget::Fail(failure.into()),

@@ -20,12 +20,12 @@ pub(crate) use outbox::{Outbox, export};
 
 use super::logs::format::filled;
 use super::logs::{HOSTNAME, Values};
-use crate::grpc;
 use crate::tables::Clusters;
 use crate::tables::rule::Backend;
 use crate::upstream::GatewayTls;
 use crate::worker::Worker;
 use messages::{Export, KeyValue, LogRecord, OfResource, OfScope, Resource, Scope};
+use portcullis_filters::grpc;
 
 /// What a collector is told of.
 #[derive(Clone, Copy, Debug)]

@@ -4,10 +4,9 @@ use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Exchange, Framing, Piece};
 
-use super::{Endpoint, Passed, Wire};
+use super::{BodySink, Endpoint, Passed, Wire};
 use crate::buffers::{BULK, READ};
 use crate::error::{ProxyError, Replay, Stage};
-use crate::exchange::Downstream;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -79,23 +78,23 @@ impl Endpoint for Http1 {
         }
     }
 
-    fn poll_body<D: Downstream>(
+    fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
         scratch: &mut Scratch,
         room: usize,
-        down: &mut D,
+        sink: &mut S,
     ) -> Poll<Result<Passed, ProxyError>> {
         let input = scratch.input.filled();
         let input = input.get(..room).unwrap_or(input);
         let (used, piece) = scratch.decoder.decode(input).map_err(|_| malformed(Stage::RelayAnswer))?;
         let passed = match piece {
             Piece::Data(data) => {
-                down.pass(cx, data)?;
+                sink.write(cx, data)?;
                 Passed::Data(data.len())
             }
             Piece::End => {
-                end(scratch, down)?;
+                end(scratch, sink)?;
                 Passed::End
             }
             Piece::More => Passed::Data(0),
@@ -110,7 +109,7 @@ impl Endpoint for Http1 {
             if self.cut || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayAnswer, Replay::Never)));
             }
-            end(scratch, down)?;
+            end(scratch, sink)?;
             return Poll::Ready(Ok(Passed::End));
         }
         Poll::Ready(Ok(passed))
@@ -132,8 +131,8 @@ impl Endpoint for Http1 {
     }
 }
 
-fn end<D: Downstream>(scratch: &Scratch, down: &mut D) -> Result<(), ProxyError> {
-    down.end(Some(scratch.decoder.trailers()).filter(|trailers| !trailers.is_empty()))
+fn end<S: BodySink>(scratch: &Scratch, sink: &mut S) -> Result<(), ProxyError> {
+    sink.finish(Some(scratch.decoder.trailers()).filter(|trailers| !trailers.is_empty()))
 }
 
 fn reset(stage: Stage, replay: Replay) -> ProxyError {

@@ -13,9 +13,9 @@ use http::HeaderMap;
 use http::response::Parts;
 use portcullis_http1::{Framing, HeadLimits, Version};
 
-use super::{Endpoint, Passed, Wire};
+use super::{BodySink, Endpoint, Passed, Wire};
 use crate::error::{ProxyError, Replay, Stage};
-use crate::exchange::{Downstream, websocket};
+use crate::exchange::websocket;
 use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -170,12 +170,12 @@ impl Endpoint for Http2 {
         Poll::Ready(Ok(framing))
     }
 
-    fn poll_body<D: Downstream>(
+    fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
         _: &mut Scratch,
         room: usize,
-        down: &mut D,
+        sink: &mut S,
     ) -> Poll<Result<Passed, ProxyError>> {
         let Answer::Body(body, held) = &mut self.answer else { return Poll::Pending };
         if held.is_empty() {
@@ -189,7 +189,7 @@ impl Endpoint for Http2 {
                 None => {
                     let trailers = ready!(body.poll_trailers(cx));
                     let trailers = trailers.map_err(|error| self.failed(&error, Stage::RelayAnswer))?;
-                    down.end(trailers.map(|trailers| http2::trailers(Some(&trailers))).as_ref())?;
+                    sink.finish(trailers.map(|trailers| http2::trailers(Some(&trailers))).as_ref())?;
                     return Poll::Ready(Ok(Passed::End));
                 }
             }
@@ -199,7 +199,7 @@ impl Endpoint for Http2 {
         let passed = data.len();
         // It fails only for more than was received.
         let _ = body.flow_control().release_capacity(passed);
-        down.shared(data)?;
+        sink.write_shared(data)?;
         Poll::Ready(Ok(Passed::Data(passed)))
     }
 

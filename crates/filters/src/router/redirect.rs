@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_model::{Hostname, PathRewrite, Redirect, RedirectPortTooHigh};
 use portcullis_routing::Scheme;
 
-use super::path::rewritten;
+use super::rewrite::rewritten;
 
 /// A redirect of which everything is settled that does not depend on the request.
 #[derive(Debug)]

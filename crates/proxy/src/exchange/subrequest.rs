@@ -1,50 +1,55 @@
-//! What stands for the client of a question: it has the body, and keeps the answer.
+//! The client side of a request that the proxy sends itself: it supplies the body and collects the response.
 
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use portcullis_filters::Subresponse;
 use portcullis_http1::{Fields, Framing, ResponseHead};
 
 use crate::buffers::READ;
 use crate::error::ProxyError;
 use crate::exchange::{Downstream, Outgoing};
 
-/// Asks for a client, who may go meanwhile, or for the proxy itself.
-pub(super) struct Asked<'d> {
+/// Sends a request on behalf of a real client, whose disconnect cancels it, or of the proxy itself.
+pub(super) struct SubrequestClient<'d> {
     down: Option<&'d mut dyn Downstream>,
-    question: Bytes,
+    request_body: Bytes,
     head: Option<ResponseHead>,
     body: Vec<u8>,
     trailers: Fields,
-    /// What may be kept of the answer's body, in bytes.
+    /// The limit of the response body, in bytes.
     limit: usize,
-    taken: u64,
+    progress: u64,
 }
 
-/// An answer.
-pub(super) struct Answer {
-    pub(super) head: ResponseHead,
-    /// Empty if it was too long.
-    pub(super) body: Vec<u8>,
-    pub(super) trailers: Fields,
-}
-
-impl<'d> Asked<'d> {
-    pub(super) fn new(down: Option<&'d mut dyn Downstream>, question: Bytes, limit: usize) -> Asked<'d> {
-        Asked { down, question, head: None, body: Vec::new(), trailers: Fields::new(), limit, taken: 0 }
+impl<'d> SubrequestClient<'d> {
+    pub(super) fn new(
+        down: Option<&'d mut dyn Downstream>,
+        request_body: Bytes,
+        limit: usize,
+    ) -> SubrequestClient<'d> {
+        SubrequestClient {
+            down,
+            request_body,
+            head: None,
+            body: Vec::new(),
+            trailers: Fields::new(),
+            limit,
+            progress: 0,
+        }
     }
 
-    pub(super) fn answer(self) -> Option<Answer> {
-        let body = if self.body.len() > self.limit { Vec::new() } else { self.body };
+    pub(super) fn into_response(self) -> Option<Subresponse> {
+        let body = if self.body.len() > self.limit { Bytes::new() } else { self.body.into() };
         let trailers = self.trailers;
-        self.head.map(|head| Answer { head, body, trailers })
+        self.head.map(|head| Subresponse { head, body, trailers })
     }
 }
 
-impl Downstream for Asked<'_> {
+impl Downstream for SubrequestClient<'_> {
     fn poll_body(&mut self, _: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
-        self.taken += 1;
-        into.shared(std::mem::take(&mut self.question))?;
+        self.progress += 1;
+        into.shared(std::mem::take(&mut self.request_body))?;
         into.end(&Fields::new());
         Poll::Ready(Ok(()))
     }
@@ -68,7 +73,7 @@ impl Downstream for Asked<'_> {
         Poll::Ready(Ok(READ))
     }
 
-    /// A byte more than the limit says that it was exceeded.
+    /// Keeps one byte more than the limit, to detect that it was exceeded.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
         let room = (self.limit + 1).saturating_sub(self.body.len());
         self.body.extend_from_slice(data.get(..room).unwrap_or(data));
@@ -89,6 +94,6 @@ impl Downstream for Asked<'_> {
     }
 
     fn progress(&self) -> u64 {
-        self.taken
+        self.progress
     }
 }

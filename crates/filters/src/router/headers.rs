@@ -1,9 +1,11 @@
 //! RequestHeaderModifier and ResponseHeaderModifier.
 
-use portcullis_http1::{Fields, Known};
+use portcullis_http1::Fields;
 use portcullis_model::{HeaderModifier, HeaderName, HeaderValue};
 
-/// What happens to the fields of a head, in order.
+use crate::header_edits::HeaderAction;
+
+/// The operations of header modifiers, in order.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderOps(Vec<HeaderOp>);
 
@@ -26,31 +28,15 @@ impl HeaderOps {
         for op in &self.0 {
             match op {
                 HeaderOp::Set(name, value) => fields.set(name.as_str().as_bytes(), value.as_bytes()),
-                HeaderOp::Add(name, value) => add(fields, name.as_str().as_bytes(), value.as_bytes()),
+                HeaderOp::Add(name, value) => {
+                    HeaderAction::Join.apply(fields, name.as_str().as_bytes(), value.as_bytes())
+                }
                 HeaderOp::Remove(name) => {
                     fields.remove(name.as_str().as_bytes());
                 }
             }
         }
     }
-}
-
-/// Appends to the field of the name, which is the same as adding a line (RFC 9110 §5.3) but for recipients that
-/// look at one line only. Set-Cookie is the field for which it is not the same.
-pub(super) fn add(fields: &mut Fields, name: &[u8], value: &[u8]) {
-    if Known::from_name(name) == Some(Known::SetCookie) {
-        return fields.push(name, value);
-    }
-    let mut joined = Vec::new();
-    for present in fields.get_all(name) {
-        joined.extend_from_slice(present);
-        joined.push(b',');
-    }
-    if joined.is_empty() {
-        return fields.push(name, value);
-    }
-    joined.extend_from_slice(value);
-    fields.set(name, &joined);
 }
 
 #[cfg(test)]

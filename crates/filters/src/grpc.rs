@@ -1,20 +1,19 @@
-//! gRPC as the proxy itself speaks it: what clients are told where others get a status of HTTP, and calls of its own.
+//! gRPC for the proxy itself: error statuses for clients, and unary calls to services.
 
 use bytes::Bytes;
 use portcullis_http1::{
     Fields, HeadError, HeadLimits, Known, PseudoFields, RequestHead, ResponseHead, Version,
 };
 
-/// The length of what stands before each message: a flag and the message's length.
+/// Bytes before each message: the compression flag and the message length.
 const PREFIX: usize = 5;
 
-/// The statuses of HTTP and of gRPC with which a gRPC call is answered that any other request would get this status
-/// for, an error.
+/// The HTTP and gRPC statuses that a gRPC call gets in place of this HTTP error status.
 ///
-/// Source: docs/reference/semantics.md; beside that "HTTP to gRPC Status Code Mapping" of gRPC. 421 stays, for it is about the
-/// connection: a client that knows it tries again on another one.
+/// Source: docs/reference/semantics.md, and gRPC's "HTTP to gRPC Status Code Mapping". 421 is kept because it is about the
+/// connection: a client that understands it retries on another one.
 #[must_use]
-pub const fn grpc_answer(status: u16) -> (u16, u8) {
+pub const fn error_status(status: u16) -> (u16, u8) {
     const INTERNAL: u8 = 13;
     const UNAUTHENTICATED: u8 = 16;
     const PERMISSION_DENIED: u8 = 7;
@@ -36,8 +35,11 @@ pub const fn grpc_answer(status: u16) -> (u16, u8) {
     }
 }
 
-/// The head of a call, with this metadata.
-pub(crate) fn call<'m>(
+/// The request head of a call.
+///
+/// # Errors
+/// When the authority, the path or the metadata is invalid.
+pub fn call<'m>(
     authority: &str,
     path: &str,
     metadata: impl IntoIterator<Item = (&'m str, &'m str)>,
@@ -55,15 +57,17 @@ pub(crate) fn call<'m>(
     Ok(head)
 }
 
-/// The body of a call with one message, which is not compressed.
-pub(crate) fn framed(message: &impl prost::Message) -> Bytes {
+/// The body of a unary call, uncompressed.
+#[must_use]
+pub fn framed(message: &impl prost::Message) -> Bytes {
     let message = message.encode_to_vec();
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
     [&[0][..], &length, &message].concat().into()
 }
 
-/// The one message of an answer; none if the call has failed.
-pub(crate) fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Option<&'b [u8]> {
+/// The response message of a unary call. `None` if the call failed.
+#[must_use]
+pub fn reply<'b>(head: &ResponseHead, trailers: &Fields, body: &'b [u8]) -> Option<&'b [u8]> {
     let status =
         [&head.fields, trailers].into_iter().find_map(|fields| fields.known_value(Known::GrpcStatus));
     let ([0, length @ ..], message) = body.split_first_chunk::<PREFIX>()? else { return None };

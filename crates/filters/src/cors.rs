@@ -1,0 +1,136 @@
+//! The CORS filter: replies to preflight requests, and sets the CORS headers of all responses.
+
+use std::convert::Infallible;
+
+use portcullis_http1::{Known, RequestHead};
+use portcullis_model::{Cors, HeaderName, Listed, Origins, Reason};
+
+use crate::chain::{CompileError, Services};
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
+use crate::header_edits::HeaderAction::Join;
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+const ALLOW_ORIGIN: &[u8] = b"access-control-allow-origin";
+const ALLOW_CREDENTIALS: &[u8] = b"access-control-allow-credentials";
+const ALLOW_METHODS: &[u8] = b"access-control-allow-methods";
+const ALLOW_HEADERS: &[u8] = b"access-control-allow-headers";
+const EXPOSE_HEADERS: &[u8] = b"access-control-expose-headers";
+const MAX_AGE: &[u8] = b"access-control-max-age";
+const VARY: &[u8] = b"vary";
+
+/// A CORS filter with its header values rendered.
+#[derive(Debug)]
+pub(crate) struct CorsFilter {
+    config: Cors,
+    methods: AllowList,
+    request_headers: AllowList,
+    /// Empty if no header is exposed.
+    exposed_headers: Box<[u8]>,
+    max_age: Box<[u8]>,
+}
+
+/// The methods or headers that a preflight response allows.
+#[derive(Debug)]
+enum AllowList {
+    /// Those that the request names. `*` would not cover `Authorization` (Fetch standard).
+    Echo,
+    /// These. The header is omitted if the list is empty.
+    Fixed(Box<[u8]>),
+}
+
+impl HttpFilter for CorsFilter {
+    type Config = Cors;
+    type State = Infallible;
+
+    const HANDLES_PREFLIGHT: bool = true;
+
+    fn compile(config: &Cors, _: &mut Services) -> Result<CorsFilter, CompileError> {
+        let exposed_headers = match &config.exposed_headers {
+            // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard).
+            Listed::All if config.credentials => Box::default(),
+            Listed::All => b"*".as_slice().into(),
+            Listed::Only(names) => joined(names.iter().map(HeaderName::as_str)),
+        };
+        Ok(CorsFilter {
+            methods: AllowList::new(&config.methods, |method| method),
+            request_headers: AllowList::new(&config.request_headers, HeaderName::as_str),
+            exposed_headers,
+            max_age: config.max_age.to_string().into_bytes().into(),
+            config: config.clone(),
+        })
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        response_edits: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        let is_preflight = host.is_preflight();
+        let request = &*host.request();
+        let allowed_origin = origin(request).filter(|origin| self.config.allows(origin));
+        self.add_response_headers(allowed_origin, response_edits);
+        if !is_preflight {
+            return Ok(Next::Continue);
+        }
+        if allowed_origin.is_some() {
+            self.add_preflight_headers(request, response_edits);
+        }
+        Err(LocalReply::new(204, Reason::Preflight).into())
+    }
+}
+
+impl CorsFilter {
+    fn add_response_headers(&self, allowed_origin: Option<&[u8]>, edits: &mut HeaderEdits) {
+        for name in [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE_HEADERS] {
+            edits.remove(name); // the filter decides these, not the backend
+        }
+        let is_wildcard = self.config.origins == Origins::Any && !self.config.credentials;
+        if !is_wildcard {
+            edits.push(Join, VARY, b"Origin"); // caches must not serve one origin's response to another
+        }
+        let Some(origin) = allowed_origin else { return };
+        edits.push(Join, ALLOW_ORIGIN, if is_wildcard { b"*" } else { origin });
+        if self.config.credentials {
+            edits.push(Join, ALLOW_CREDENTIALS, b"true");
+        }
+        if !self.exposed_headers.is_empty() {
+            edits.push(Join, EXPOSE_HEADERS, &self.exposed_headers);
+        }
+    }
+
+    fn add_preflight_headers(&self, request: &RequestHead, edits: &mut HeaderEdits) {
+        for (name, allowed, requested) in [
+            (ALLOW_METHODS, &self.methods, Known::AccessControlRequestMethod),
+            (ALLOW_HEADERS, &self.request_headers, Known::AccessControlRequestHeaders),
+        ] {
+            let value = match allowed {
+                AllowList::Echo => request.fields.known_value(requested).unwrap_or_default(),
+                AllowList::Fixed(list) => list,
+            };
+            if !value.is_empty() {
+                edits.push(Join, name, value);
+            }
+        }
+        edits.push(Join, MAX_AGE, &self.max_age);
+    }
+}
+
+impl AllowList {
+    fn new<T>(list: &Listed<T>, text: impl Fn(&T) -> &str) -> AllowList {
+        match list {
+            Listed::All => AllowList::Echo,
+            Listed::Only(list) => AllowList::Fixed(joined(list.iter().map(text))),
+        }
+    }
+}
+
+fn joined<'a>(names: impl Iterator<Item = &'a str>) -> Box<[u8]> {
+    names.collect::<Vec<_>>().join(", ").into_bytes().into()
+}
+
+/// The request's Origin, if it has exactly one.
+fn origin(request: &RequestHead) -> Option<&[u8]> {
+    let mut origins = request.fields.known_values(Known::Origin);
+    origins.next().filter(|_| origins.next().is_none())
+}

@@ -1,0 +1,186 @@
+//! Authorization over gRPC: `envoy.service.auth.v3.Authorization/Check`.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use envoy_types::pb::envoy::config::core::v3::socket_address::PortSpecifier;
+use envoy_types::pb::envoy::config::core::v3::{self as core, HeaderValueOption, address};
+use envoy_types::pb::envoy::service::auth::v3::attribute_context::{HttpRequest, Peer, Request};
+use envoy_types::pb::envoy::service::auth::v3::check_response::HttpResponse;
+use envoy_types::pb::envoy::service::auth::v3::{
+    AttributeContext, CheckRequest, CheckResponse, DeniedHttpResponse, OkHttpResponse,
+};
+use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead, Version};
+use portcullis_model::{HeaderName, HeaderValue};
+use prost::Message;
+
+use super::query::QueryChanges;
+use super::{Decision, HeaderChange, Mutations};
+use crate::grpc;
+use crate::header_edits::HeaderAction;
+use crate::host::Subresponse;
+
+/// The head and body of the Check call.
+pub(super) fn check_request(
+    request: &RequestHead,
+    client: SocketAddr,
+    allowed_headers: &[HeaderName],
+    body: &Bytes,
+) -> Result<(RequestHead, Bytes), HeadError> {
+    let attributes = AttributeContext {
+        source: Some(peer(client)),
+        request: Some(Request { http: Some(http_request(request, allowed_headers, body)), time: None }),
+        ..AttributeContext::default()
+    };
+    let head = grpc::call("authorization", "/envoy.service.auth.v3.Authorization/Check", [])?;
+    Ok((head, grpc::framed(&CheckRequest { attributes: Some(attributes) })))
+}
+
+fn peer(client: SocketAddr) -> Peer {
+    let socket = core::SocketAddress {
+        address: client.ip().to_canonical().to_string(),
+        port_specifier: Some(PortSpecifier::PortValue(client.port().into())),
+        ..core::SocketAddress::default()
+    };
+    let address = core::Address { address: Some(address::Address::SocketAddress(socket)) };
+    Peer { address: Some(address), ..Peer::default() }
+}
+
+fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &Bytes) -> HttpRequest {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let known = |known| text(request.fields.known_value(known).unwrap_or_default());
+    let mut path = text(request.path());
+    if let Some(query) = request.query() {
+        path.push('?');
+        path.push_str(&text(query));
+    }
+    HttpRequest {
+        id: known(Known::XRequestId),
+        method: text(request.method_name()),
+        headers: headers(&request.fields, allowed_headers),
+        path,
+        host: text(request.authority().unwrap_or_default()),
+        scheme: known(Known::XForwardedProto),
+        size: match request.framing() {
+            Framing::None => 0,
+            Framing::Length(length) => i64::try_from(length).unwrap_or(i64::MAX),
+            _ => -1,
+        },
+        protocol: match request.version() {
+            Version::Http10 => "HTTP/1.0",
+            Version::Http11 => "HTTP/1.1",
+            Version::Http2 => "HTTP/2",
+            Version::Http3 => "HTTP/3",
+        }
+        .to_owned(),
+        // Envoy fills one of these two, depending on its configuration. With both filled, either kind of service works.
+        body: std::str::from_utf8(body).unwrap_or_default().to_owned(),
+        raw_body: body.to_vec(),
+        ..HttpRequest::default()
+    }
+}
+
+/// Headers by lower-case name, with repeated ones joined by commas.
+///
+/// Source: GRPCAuthConfig.allowedHeaders: an empty list means all headers.
+fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
+    let mut headers = HashMap::new();
+    for (name, value, _) in fields.iter() {
+        let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+        if allowed.is_empty() || allowed.iter().any(|allowed| allowed.as_str() == name) {
+            let value = String::from_utf8_lossy(value);
+            let join = |earlier: &mut String| *earlier = format!("{earlier},{value}");
+            headers.entry(name).and_modify(join).or_insert_with(|| value.clone().into_owned());
+        }
+    }
+    headers
+}
+
+/// The service's decision. `None` if the call failed or its response is invalid.
+pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
+    let message = grpc::reply(&response.head, &response.trailers, &response.body)?;
+    let CheckResponse { status, http_response, .. } = CheckResponse::decode(message).ok()?;
+    let is_ok = status.is_none_or(|status| status.code == 0);
+    match (is_ok, http_response) {
+        (true, Some(HttpResponse::OkResponse(ok))) => mutations(&ok).map(Decision::Allow),
+        (true, _) => Some(Decision::Allow(Mutations::default())),
+        (false, Some(HttpResponse::DeniedResponse(denied))) => Some(denial(denied)),
+        (false, _) => Some(denial(DeniedHttpResponse::default())),
+    }
+}
+
+/// `None` if a request header is invalid: skipping it would let the client's header of that name pass as the service's.
+///
+/// Source: `OkHttpResponse`. By default, request headers replace existing ones and response headers are appended.
+fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
+    let headers = ok.headers.iter().flat_map(|option| &option.header);
+    if headers.filter(|header| mutable_name(&header.key).is_some()).any(|header| parse(header).is_none()) {
+        return None;
+    }
+    let changes = |options: &[HeaderValueOption], default| {
+        options.iter().filter_map(|option| change(option, default)).collect()
+    };
+    let removed = ok.headers_to_remove.iter().filter_map(|name| mutable_name(name));
+    Some(Mutations {
+        removed_headers: removed.chain(ok.headers.iter().filter_map(cleared_name)).collect(),
+        request_headers: changes(&ok.headers, HeaderAction::Set),
+        query: QueryChanges {
+            set: ok.query_parameters_to_set.iter().map(|set| (set.key.clone(), set.value.clone())).collect(),
+            removed: ok.query_parameters_to_remove.clone(),
+        },
+        response_headers: changes(&ok.response_headers_to_add, HeaderAction::Append),
+    })
+}
+
+fn change(option: &HeaderValueOption, default: HeaderAction) -> Option<HeaderChange> {
+    let (name, value) = parse(option.header.as_ref()?)?;
+    if value.as_bytes().is_empty() && !option.keep_empty_value {
+        return None;
+    }
+    mutable_name(name.as_str()).map(|name| HeaderChange { name, value, action: action(option, default) })
+}
+
+#[expect(deprecated, reason = "services still send `append`, which takes precedence over `append_action`")]
+fn action(option: &HeaderValueOption, default: HeaderAction) -> HeaderAction {
+    match (option.append.as_ref().map(|append| append.value), option.append_action()) {
+        (Some(true), _) => HeaderAction::Append,
+        (Some(false), _) | (None, HeaderAppendAction::OverwriteIfExistsOrAdd) => HeaderAction::Set,
+        (None, HeaderAppendAction::AppendIfExistsOrAdd) => default,
+        (None, HeaderAppendAction::AddIfAbsent) => HeaderAction::AddIfAbsent,
+        (None, HeaderAppendAction::OverwriteIfExists) => HeaderAction::SetIfPresent,
+    }
+}
+
+/// The name of a request header that the service overwrites with an empty value. The empty value is not sent, but the client's
+/// must still be removed, or it would pass as the service's.
+fn cleared_name(option: &HeaderValueOption) -> Option<HeaderName> {
+    let (name, value) = parse(option.header.as_ref()?)?;
+    let is_cleared = value.as_bytes().is_empty()
+        && !option.keep_empty_value
+        && matches!(action(option, HeaderAction::Set), HeaderAction::Set | HeaderAction::SetIfPresent);
+    mutable_name(name.as_str()).filter(|_| is_cleared)
+}
+
+fn denial(denied: DeniedHttpResponse) -> Decision {
+    let status = denied.status.and_then(|status| u16::try_from(status.code).ok());
+    let mut headers = Fields::new();
+    for change in denied.headers.iter().filter_map(|option| change(option, HeaderAction::Append)) {
+        change.apply(&mut headers);
+    }
+    Decision::deny(status.filter(|status| *status <= 599).unwrap_or(403), headers, denied.body.into())
+}
+
+fn parse(header: &core::HeaderValue) -> Option<(HeaderName, HeaderValue)> {
+    let value = if header.raw_value.is_empty() { header.value.as_bytes() } else { &header.raw_value };
+    Some((HeaderName::new(&header.key)?, HeaderValue::new(value)?))
+}
+
+/// The name, if the service may change that header. It may not change the request's destination or framing.
+fn mutable_name(name: &str) -> Option<HeaderName> {
+    let is_protected = Known::from_name(name.as_bytes()).is_some_and(|known| {
+        KnownSet::NOT_FORWARDED.contains(known) || matches!(known, Known::Host | Known::ContentLength)
+    });
+    HeaderName::new(name).filter(|_| !is_protected)
+}

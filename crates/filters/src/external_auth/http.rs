@@ -1,0 +1,103 @@
+//! Authorization over HTTP: status 200 allows the request.
+
+use portcullis_http1::{HeadError, HeadLimits, Known, KnownSet, PseudoFields, RequestHead, Version};
+use portcullis_model::{HeaderName, HeaderValue};
+
+use super::{Decision, HeaderChange, Mutations};
+use crate::header_edits::HeaderAction;
+use crate::host::Subresponse;
+
+/// Headers that describe the service's response or its connection, plus Host. They are not copied by default.
+const RESPONSE_METADATA: KnownSet = KnownSet::of(&[
+    Known::Connection,
+    Known::ContentEncoding,
+    Known::ContentLength,
+    Known::ContentType,
+    Known::Date,
+    Known::Host,
+    Known::KeepAlive,
+    Known::Server,
+    Known::SetCookie,
+    Known::Te,
+    Known::Trailer,
+    Known::TransferEncoding,
+    Known::Upgrade,
+    Known::Via,
+]);
+
+/// The head of the check request: the client's method, host, path and allowed headers.
+///
+/// Source: HTTPAuthConfig: Host, method, path, Content-Length and Authorization are always sent.
+pub(super) fn check_request(
+    request: &RequestHead,
+    path_prefix: &str,
+    allowed_headers: &[HeaderName],
+    body_length: usize,
+) -> Result<RequestHead, HeadError> {
+    let mut path = path_prefix.as_bytes().to_vec();
+    path.extend_from_slice(request.path());
+    if let Some(query) = request.query() {
+        path.push(b'?');
+        path.extend_from_slice(query);
+    }
+    let pseudo = PseudoFields {
+        method: request.method_name(),
+        scheme: Some(b"http"),
+        authority: request.authority().filter(|authority| !authority.is_empty()),
+        path: Some(&path),
+    };
+    let mut check = RequestHead::new();
+    check.start_multiplexed(Version::Http11, pseudo)?;
+    for name in allowed_headers.iter().map(HeaderName::as_str).chain(["authorization"]) {
+        let known = Known::from_name(name.as_bytes());
+        let is_skipped = matches!(known, Some(Known::Host | Known::ContentLength | Known::Expect))
+            || known.is_some_and(|known| KnownSet::NOT_FORWARDED.contains(known))
+            || check.fields.get(name.as_bytes()).is_some();
+        for value in request.fields.get_all(name.as_bytes()).filter(|_| !is_skipped) {
+            check.fields.push(name.as_bytes(), value);
+        }
+    }
+    check.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
+    check.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false)?;
+    Ok(check)
+}
+
+/// Headers that decide a request's destination and length.
+const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
+
+/// The service's decision. The listed response headers, or all if none is listed, are copied to the request. The client's headers
+/// with listed names are removed even if the response lacks them, because rules and backends trust them to come from the service.
+///
+/// Source: HTTPAuthConfig.allowedResponseHeaders.
+pub(super) fn decision(Subresponse { head, body, .. }: Subresponse, listed: &[HeaderName]) -> Decision {
+    if head.status() != 200 {
+        return Decision::deny(head.status(), head.fields, body);
+    }
+    let mut copied = Vec::new();
+    for (name, value, known) in head.fields.iter() {
+        let (Some(name), Some(value)) =
+            (std::str::from_utf8(name).ok().and_then(HeaderName::new), HeaderValue::new(value))
+        else {
+            continue;
+        };
+        if is_copied(&name, known, listed) {
+            copied.push(HeaderChange { name, value, action: HeaderAction::Append });
+        }
+    }
+    let replaced = copied.iter().map(|change| &change.name);
+    let reserved = listed.iter().filter(|name| is_listable(Known::from_name(name.as_str().as_bytes())));
+    let removed_headers = replaced.chain(reserved).cloned().collect();
+    Decision::Allow(Mutations { removed_headers, request_headers: copied, ..Mutations::default() })
+}
+
+fn is_copied(name: &HeaderName, known: Option<Known>, listed: &[HeaderName]) -> bool {
+    let is = |set: KnownSet| known.is_some_and(|known| set.contains(known));
+    match listed {
+        [] => !is(RESPONSE_METADATA) && !is(KnownSet::NOT_FORWARDED),
+        listed => is_listable(known) && listed.contains(name),
+    }
+}
+
+fn is_listable(known: Option<Known>) -> bool {
+    !known.is_some_and(|known| KnownSet::NOT_FORWARDED.union(PROTECTED).contains(known))
+}

@@ -1,0 +1,62 @@
+//! What filters need from the proxy.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use portcullis_http1::{Fields, RequestHead, ResponseHead};
+use portcullis_model::Reason;
+
+use crate::Stop;
+
+/// The proxy's side of one request, as the request hooks see it.
+#[expect(async_fn_in_trait, reason = "a request stays on its worker thread, so the futures need not be Send")]
+pub trait Host {
+    /// The request head. Its path is canonical.
+    fn request(&mut self) -> &mut RequestHead;
+
+    /// The client's address.
+    fn client_address(&self) -> SocketAddr;
+
+    /// Whether this is a CORS preflight request that was routed by the method and headers that it announces.
+    fn is_preflight(&self) -> bool;
+
+    /// Reads the whole request body. It is still sent to the backend afterwards.
+    ///
+    /// # Errors
+    /// When the body exceeds `limit` bytes, or the client fails to send it.
+    async fn buffer_body(&mut self, limit: usize) -> Result<Bytes, Stop>;
+
+    /// Sends a request to a service and waits for the whole response.
+    ///
+    /// # Errors
+    /// When the service does not respond in time, or the client disconnects.
+    async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop>;
+}
+
+/// A cluster that a filter sends requests to: an index into [`Chain::services`](crate::Chain::services).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ServiceId(pub usize);
+
+/// A request that a filter sends to a service.
+#[derive(Debug)]
+pub struct Subrequest {
+    /// Its destination.
+    pub service: ServiceId,
+    /// Its head.
+    pub head: RequestHead,
+    /// Its whole body.
+    pub body: Bytes,
+    /// The reason code of the client's request if the service does not respond.
+    pub failure_reason: Reason,
+}
+
+/// The response to a [`Subrequest`].
+#[derive(Debug)]
+pub struct Subresponse {
+    /// Its head.
+    pub head: ResponseHead,
+    /// Its whole body. Empty if it exceeded the proxy's limit.
+    pub body: Bytes,
+    /// Its trailers.
+    pub trailers: Fields,
+}

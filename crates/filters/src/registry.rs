@@ -1,0 +1,103 @@
+//! The list of filters, and the enums that dispatch to them.
+
+use std::task::{Context, Poll};
+
+use portcullis_model::Filter;
+
+use crate::active::FilterStates;
+use crate::chain::{CompileError, Services};
+use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
+use crate::host::Host;
+
+/// Takes `Variant(Implementation)` for each variant of [`Filter`] that runs before the router's step.
+macro_rules! register {
+    ($($variant:ident($filter:ty),)*) => {
+        #[derive(Debug)]
+        pub(crate) enum CompiledFilter {
+            $($variant(Box<$filter>),)*
+        }
+
+        pub(crate) enum FilterState {
+            $($variant(<$filter as HttpFilter>::State),)*
+            #[cfg(test)]
+            Probe(crate::tests::Probe),
+        }
+
+        impl CompiledFilter {
+            /// `None` for the filters of the router's step.
+            pub(crate) fn compile(filter: &Filter, services: &mut Services) -> Result<Option<Self>, CompileError> {
+                Ok(Some(match filter {
+                    $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, services)?)),)*
+                    Filter::Compression(_) => return Err(CompileError::Unsupported(filter.kind())),
+                    Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::Rewrite(_) | Filter::Mirror(_) => {
+                        return Ok(None);
+                    }
+                }))
+            }
+
+            pub(crate) fn handles_preflight(&self) -> bool {
+                match self {
+                    $(Self::$variant(_) => <$filter>::HANDLES_PREFLIGHT,)*
+                }
+            }
+
+            pub(crate) async fn on_request(&self, host: &mut impl Host, states: &mut FilterStates) -> Result<(), Stop> {
+                match self {
+                    $(Self::$variant(filter) => run_request_hooks(&**filter, host, states, FilterState::$variant).await,)*
+                }
+            }
+        }
+
+        impl ResponseHooks for FilterState {
+            fn poll_response_head(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
+                match self {
+                    $(Self::$variant(state) => state.poll_response_head(cx, response),)*
+                    #[cfg(test)]
+                    Self::Probe(state) => state.poll_response_head(cx, response),
+                }
+            }
+
+            fn poll_response_body(&mut self, cx: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
+                match self {
+                    $(Self::$variant(state) => state.poll_response_body(cx, chunk),)*
+                    #[cfg(test)]
+                    Self::Probe(state) => state.poll_response_body(cx, chunk),
+                }
+            }
+
+            fn on_complete(&mut self, status: Option<u16>) {
+                match self {
+                    $(Self::$variant(state) => state.on_complete(status),)*
+                    #[cfg(test)]
+                    Self::Probe(state) => state.on_complete(status),
+                }
+            }
+        }
+    };
+}
+
+register! {
+    Auth(crate::external_auth::ExternalAuthFilter),
+    Cors(crate::cors::CorsFilter),
+}
+
+async fn run_request_hooks<F: HttpFilter>(
+    filter: &F,
+    host: &mut impl Host,
+    states: &mut FilterStates,
+    variant: fn(F::State) -> FilterState,
+) -> Result<(), Stop> {
+    let limit = match filter.on_request_head(host, &mut states.response_edits).await? {
+        Next::Continue => return Ok(()),
+        Next::ContinueWith(state) => {
+            states.push(variant(state));
+            return Ok(());
+        }
+        Next::BufferBody(limit) => limit,
+    };
+    let body = host.buffer_body(limit).await?;
+    if let Some(state) = filter.on_request_body(host, &mut states.response_edits, body).await? {
+        states.push(variant(state));
+    }
+    Ok(())
+}

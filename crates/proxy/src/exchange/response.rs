@@ -1,0 +1,253 @@
+//! The way out of the proxy. Every response, forwarded or local, is started by [`poll_send_head`].
+
+use std::future::poll_fn;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use portcullis_filters::{BodyChunk, CompiledRedirect, LocalReply, RouterStep, Stop, grpc};
+use portcullis_http1::{Fields, Framing, Known, ResponseHead, Version};
+use portcullis_model::ListenerProtocol;
+use portcullis_routing::is_grpc;
+
+use super::endpoint::BodySink;
+use super::filters::RequestFilters;
+use super::{Downstream, Surroundings, has_body};
+use crate::error::{ProxyError, Stage};
+use crate::reason::Reason;
+use crate::scratch::Scratch;
+use crate::telemetry::{Record, http_date};
+use crate::timer::within;
+
+/// How to send the response head that is in the scratch.
+pub(super) struct HeadOptions<'a> {
+    /// How the body is delimited. Filters may change it.
+    pub(super) framing: Framing,
+    /// The router's steps that still have to be applied, the rule's first. `None` once the head has been edited.
+    pub(super) routers: Option<[Option<&'a RouterStep>; 2]>,
+    pub(super) is_local: bool,
+    pub(super) request_ended: bool,
+}
+
+/// Passes the response head through the filters and hands it to the client. `Pending` while a filter waits.
+#[inline]
+pub(super) fn poll_send_head<D: Downstream>(
+    cx: &mut Context<'_>,
+    around: &Surroundings<'_>,
+    head: &mut ResponseHead,
+    down: &mut D,
+    record: &mut Record,
+    filters: &mut RequestFilters,
+    options: &mut HeadOptions<'_>,
+) -> Poll<Result<(), ProxyError>> {
+    if let Some(routers) = options.routers.take() {
+        filters.active.edit_response(head);
+        routers.into_iter().flatten().for_each(|router| router.on_response(head));
+    }
+    ready!(filters.active.poll_response_head(cx, head, &mut options.framing))
+        .map_err(|stop| filters.stop(stop))?;
+    if options.is_local {
+        head.fields.push(b"date", http_date().as_bytes());
+    }
+    if let Some(name) = around.worker.shared.options.debug_header.as_ref().filter(|_| record.explain) {
+        head.fields.set(name.as_str().as_bytes(), record.explanation().as_bytes());
+    }
+    advertise_http3(head, around);
+    record.answered(head);
+    Poll::Ready(down.begin(head, options.framing, options.request_ended))
+}
+
+/// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
+fn advertise_http3(head: &mut ResponseHead, around: &Surroundings<'_>) {
+    let Some(listener) = &around.client.tls_listener else { return };
+    if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || around.worker.draining() {
+        return;
+    }
+    if let Some(alt_svc) = around.served.and_then(|served| served.tls.alt_svc(&listener.id)) {
+        head.fields.set(b"alt-svc", alt_svc);
+    }
+}
+
+/// A response that the proxy generates.
+pub(super) enum Local<'a> {
+    /// A filter's reply.
+    Reply(Box<LocalReply>),
+    /// An error, which is trailers-only for gRPC calls.
+    Error { status: u16, reason: Reason },
+    /// A redirect. It is the only local response that the rule's header modifiers apply to.
+    Redirect { redirect: &'a CompiledRedirect, prefix_len: Option<usize>, router: Option<&'a RouterStep> },
+}
+
+impl Local<'_> {
+    /// The response to a filter's decision. `None` if the client is to blame.
+    pub(super) fn after(stop: Stop) -> Option<Local<'static>> {
+        match stop {
+            Stop::Reply(reply) => Some(Local::Reply(reply)),
+            Stop::Error { status, reason } => Some(Local::Error { status, reason }),
+            Stop::ClientFailed => None,
+        }
+    }
+
+    /// Writes the head into the scratch. Returns the reason code and the body.
+    fn render(self, Scratch { request, response, .. }: &mut Scratch) -> Result<(Reason, Bytes), ProxyError> {
+        match self {
+            Local::Reply(reply) => {
+                response.start(Version::Http11, reply.status);
+                for (name, value, known) in reply.headers.iter() {
+                    if !matches!(known, Some(Known::ContentLength | Known::Date)) {
+                        response.fields.push(name, value);
+                    }
+                }
+                Ok((reply.reason, reply.body))
+            }
+            Local::Error { status, reason } => {
+                let content_type = request.fields.known_value(Known::ContentType).unwrap_or_default();
+                if is_grpc(content_type) {
+                    let (status, grpc_status) = grpc::error_status(status);
+                    response.start(Version::Http11, status);
+                    response.fields.push(b"content-type", content_type);
+                    response.fields.push(b"grpc-status", grpc_status.to_string().as_bytes());
+                    response.fields.push(b"grpc-message", reason.as_str().as_bytes());
+                } else {
+                    response.start(Version::Http11, status);
+                }
+                Ok((reason, Bytes::new()))
+            }
+            Local::Redirect { redirect, prefix_len, .. } => {
+                let host = std::str::from_utf8(request.host().unwrap_or_default()).unwrap_or_default();
+                let path = std::str::from_utf8(request.path()).unwrap_or("/");
+                let location = redirect.location(host, path, request.query(), prefix_len);
+                let location = location.ok_or(ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
+                response.start(Version::Http11, redirect.status);
+                response.fields.push(b"location", &location);
+                Ok((Reason::Redirect, Bytes::new()))
+            }
+        }
+    }
+}
+
+/// Sends a local response, or the one that a response hook replaces it with.
+pub(super) async fn send_local<D: Downstream>(
+    around: &Surroundings<'_>,
+    scratch: &mut Scratch,
+    down: &mut D,
+    record: &mut Record,
+    filters: &mut RequestFilters,
+    mut local: Local<'_>,
+) -> Result<(), ProxyError> {
+    loop {
+        let router = if let Local::Redirect { router, .. } = local { router } else { None };
+        let data;
+        (record.reason, data) = local.render(scratch)?;
+        let has_body = has_body(scratch.request.method(), scratch.response.status());
+        let mut options = HeadOptions {
+            framing: if has_body { Framing::Length(data.len() as u64) } else { Framing::None },
+            routers: Some([router, None]),
+            is_local: true,
+            request_ended: scratch.request.framing() == Framing::None || scratch.outgoing.ended(),
+        };
+        let mut body = BodyWriter::whole(if has_body { data } else { Bytes::new() });
+        filters.active.discard_response();
+        around.timer.set(around.worker.shared.options.limits.body_timeout);
+        let send = poll_fn(|cx| {
+            if !down.begun() {
+                ready!(poll_send_head(
+                    cx,
+                    around,
+                    &mut scratch.response,
+                    down,
+                    record,
+                    filters,
+                    &mut options
+                ))?;
+            }
+            ready!(body.poll_write(cx, down, record, filters))?;
+            down.poll_flush(cx)
+        });
+        let sent = within(around.timer, send).await;
+        around.timer.clear();
+        // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
+        match filters.take_response().filter(|_| !down.begun()) {
+            Some(replacement) => local = replacement,
+            None => {
+                return sent.unwrap_or(Err(ProxyError::downstream(Stage::RelayAnswer, Reason::ClientTimeout)));
+            }
+        }
+    }
+}
+
+/// Passes a response body through the filters and on to the client, one chunk at a time.
+#[derive(Default)]
+pub(super) struct BodyWriter {
+    chunk: BodyChunk,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Empty,
+    Filtering,
+    Writing,
+    Ended,
+}
+
+impl BodyWriter {
+    fn whole(data: Bytes) -> BodyWriter {
+        BodyWriter { chunk: BodyChunk { data, is_last: true, trailers: None }, phase: Phase::Filtering }
+    }
+
+    /// Whether it waits for a filter rather than for the client.
+    pub(super) fn is_filtering(&self) -> bool {
+        self.phase == Phase::Filtering
+    }
+
+    pub(super) fn is_ended(&self) -> bool {
+        self.phase == Phase::Ended
+    }
+
+    /// Ready when the client's side has taken the current chunk, so that the next may follow.
+    pub(super) fn poll_write<D: Downstream>(
+        &mut self,
+        cx: &mut Context<'_>,
+        down: &mut D,
+        record: &mut Record,
+        filters: &mut RequestFilters,
+    ) -> Poll<Result<(), ProxyError>> {
+        if self.phase == Phase::Filtering {
+            ready!(filters.active.poll_response_body(cx, &mut self.chunk))
+                .map_err(|stop| filters.stop(stop))?;
+            self.phase = Phase::Writing;
+        }
+        if self.phase != Phase::Writing {
+            return Poll::Ready(Ok(()));
+        }
+        while !self.chunk.data.is_empty() {
+            let room = ready!(down.poll_room(cx))?.min(self.chunk.data.len());
+            record.sent += room as u64;
+            down.shared(self.chunk.data.split_to(room))?;
+        }
+        self.phase = Phase::Empty;
+        if self.chunk.is_last {
+            self.phase = Phase::Ended;
+            down.end(self.chunk.trailers.as_ref())?;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Takes one chunk after [`BodyWriter::poll_write`] was ready.
+impl BodySink for BodyWriter {
+    fn write(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+        self.write_shared(Bytes::copy_from_slice(data))
+    }
+
+    fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+        (self.chunk.data, self.phase) = (data, Phase::Filtering);
+        Ok(())
+    }
+
+    fn finish(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
+        (self.chunk.is_last, self.chunk.trailers, self.phase) = (true, trailers.cloned(), Phase::Filtering);
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+//! Filter chains, bound to the clusters that their filters send requests to.
+
+use std::sync::Arc;
+
+use portcullis_filters::{Chain, CompileError, RouterStep, ServiceId};
+use portcullis_model::{Filter, Listener, ListenerChange, ListenerFilters};
+use portcullis_routing::ByListener;
+
+use super::clusters::Clusters;
+use super::rule::{Backend, Refusal};
+use crate::reason::Reason;
+use crate::upstream::GatewayTls;
+
+/// The filters of a listener, rule or backend. Boxed because most have none, and among thousands of rules every cache line is a miss.
+#[derive(Debug, Default)]
+pub(crate) struct Filters(Option<Box<BoundChain>>);
+
+/// A chain and the backends of its services.
+#[derive(Debug)]
+pub(crate) struct BoundChain {
+    pub(crate) chain: Chain,
+    services: Box<[Arc<Backend>]>,
+}
+
+impl Filters {
+    /// Compiles filters that are already in chain order.
+    pub(super) fn compile<'m>(
+        filters: impl IntoIterator<Item = &'m Filter>,
+        clusters: &Clusters,
+        gateway: &GatewayTls,
+    ) -> Result<Filters, CompileError> {
+        let mut filters = filters.into_iter().peekable();
+        if filters.peek().is_none() {
+            return Ok(Filters(None));
+        }
+        let chain = Chain::compile(filters)?;
+        let services =
+            chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway))).collect();
+        Ok(Filters(Some(Box::new(BoundChain { chain, services }))))
+    }
+
+    /// The chain, unless it is empty.
+    pub(crate) fn chain(&self) -> Option<&BoundChain> {
+        self.0.as_deref()
+    }
+
+    /// The chain, if it has request hooks to run.
+    pub(crate) fn request_hooks(&self) -> Option<&BoundChain> {
+        self.chain().filter(|bound| bound.chain.has_request_hooks())
+    }
+
+    pub(crate) fn router(&self) -> Option<&RouterStep> {
+        self.chain().map(|bound| bound.chain.router())
+    }
+
+    pub(crate) fn handles_preflight(&self) -> bool {
+        self.chain().is_some_and(|bound| bound.chain.handles_preflight())
+    }
+}
+
+impl BoundChain {
+    pub(crate) fn service(&self, ServiceId(index): ServiceId) -> Option<&Arc<Backend>> {
+        self.services.get(index)
+    }
+}
+
+/// The filters of a port's listeners, which run before route matching. An error fails all requests of its listener.
+#[derive(Default)]
+pub(crate) struct ListenerChains(ByListener<Result<Filters, Refusal>>);
+
+impl ListenerChains {
+    /// The next version, in which only the changed listeners are compiled again.
+    pub(super) fn update(&self, changes: &[ListenerChange], clusters: &Clusters) -> ListenerChains {
+        let mut next = self.0.clone();
+        for change in changes {
+            let Some(id) = change.id() else { continue };
+            let filtered = change.new.as_ref().filter(|listener| !listener.filters.is_empty());
+            next.set(id, filtered.map(|listener| compile_listener(listener, clusters)));
+        }
+        ListenerChains(next)
+    }
+
+    /// Whether no listener of the port has filters.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The filters of a listener, if it has any.
+    pub(crate) fn of(&self, listener: &Listener) -> Option<&Result<Filters, Refusal>> {
+        self.0.get(&listener.id)
+    }
+}
+
+fn compile_listener(listener: &Listener, clusters: &Clusters) -> Result<Filters, Refusal> {
+    let filters: Vec<Filter> = match &listener.filters {
+        ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
+        ListenerFilters::Fail(failure) => return Err(failure.into()),
+    };
+    Filters::compile(&filters, clusters, &GatewayTls::of(listener))
+        .map_err(|_| Refusal { status: 500, reason: Reason::FilterUnresolved })
+}
