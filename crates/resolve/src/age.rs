@@ -1,4 +1,4 @@
-//! Who was there first.
+//! Ordering of objects by age, which decides conflicts.
 
 use std::cmp::Ordering;
 
@@ -6,34 +6,34 @@ use portcullis_api::ObjectKey;
 use portcullis_api::k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use portcullis_model::{Age, QualifiedName};
 
-/// An object's place among its peers: by creation time, then by `namespace/name`.
+/// Orders objects by creation time, then by `namespace/name`.
 ///
-/// Source: `ListenerSet.spec.listeners` and `HTTPRouteRule.matches` field documentation. Objects without a
-/// creation time are equally old among themselves and younger than any that has one.
+/// Source: `ListenerSet.spec.listeners` and `HTTPRouteRule.matches` field documentation. Objects without a creation
+/// time sort after all objects that have one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Seniority {
+pub(crate) struct CreationOrder {
     pub(crate) age: Age,
     pub(crate) key: ObjectKey,
 }
 
-impl Seniority {
+impl CreationOrder {
     fn name(&self) -> QualifiedName<'_> {
         QualifiedName::new(&self.key.namespace, &self.key.name)
     }
 
-    pub(crate) fn of(key: &ObjectKey, metadata: &ObjectMeta) -> Seniority {
-        Seniority { age: age(metadata), key: key.clone() }
+    pub(crate) fn of(key: &ObjectKey, metadata: &ObjectMeta) -> CreationOrder {
+        CreationOrder { age: age(metadata), key: key.clone() }
     }
 }
 
-impl Ord for Seniority {
-    fn cmp(&self, other: &Seniority) -> Ordering {
+impl Ord for CreationOrder {
+    fn cmp(&self, other: &CreationOrder) -> Ordering {
         self.age.cmp(&other.age).then_with(|| self.name().cmp(&other.name()))
     }
 }
 
-impl PartialOrd for Seniority {
-    fn partial_cmp(&self, other: &Seniority) -> Option<Ordering> {
+impl PartialOrd for CreationOrder {
+    fn partial_cmp(&self, other: &CreationOrder) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
@@ -51,8 +51,8 @@ mod tests {
 
     /// `ListenerSet.spec.listeners`: older first, then by `{namespace}/{name}`.
     #[test]
-    fn the_older_comes_first_and_then_the_name() {
-        let of = |age, namespace: &str, name: &str| Seniority {
+    fn orders_by_age_then_by_name() {
+        let of = |age, namespace: &str, name: &str| CreationOrder {
             age,
             key: ObjectKey::new(Kind::Gateway, namespace, name),
         };

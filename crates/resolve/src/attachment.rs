@@ -1,7 +1,7 @@
 //! Which routes attach to which listeners.
 
-mod attached;
-mod reach;
+mod listener_routes;
+mod route;
 
 use std::sync::Arc;
 
@@ -11,17 +11,18 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::HostPattern;
 
 use crate::causes::{Cause, ROUTE_NO_MATCHING_HOSTNAME, ROUTE_NO_MATCHING_PARENT, ROUTE_NOT_ALLOWED};
-use crate::gateways::OurGateway;
+use crate::gateways::ManagedGateway;
 use crate::listeners::{DeclaredListeners, parent_of};
 use crate::memo::Query;
-use crate::namespaces::Allowed;
+use crate::namespaces::AllowedNamespaces;
 use crate::origin::namespace_or;
-use crate::routes::Common;
+use crate::routes::CommonRouteSpec;
 use crate::view::View;
-pub(crate) use attached::{ListenerRoutes, RouteCount};
-pub(crate) use reach::{Reach, ReachOf};
+pub(crate) use listener_routes::{ListenerRoutes, RouteCount};
+pub(crate) use route::{AttachedRoute, AttachedRouteOf};
 
-/// What routes see of a Gateway or ListenerSet. Nothing if it is absent, rejected, of another kind or not ours.
+/// The listeners that a Gateway or ListenerSet offers to routes. `None` if it is missing, rejected, of another kind
+/// or managed by another controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachPoints {
     pub(crate) parent: ObjectKey,
@@ -29,9 +30,9 @@ pub(crate) struct AttachPoints {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Parent {
-    /// For all its routes to share.
+    /// Shared by all of its routes, to save memory.
     key: ObjectKey,
-    /// Whose entry the route's status gets.
+    /// The controller named in the route's status entry.
     pub(crate) controller: ControllerName,
     points: Vec<AttachPoint>,
 }
@@ -42,7 +43,7 @@ struct AttachPoint {
     port: u16,
     hostname: HostPattern,
     kinds: Vec<Kind>,
-    namespaces: Allowed,
+    namespaces: AllowedNamespaces,
 }
 
 impl Query for AttachPoints {
@@ -52,7 +53,7 @@ impl Query for AttachPoints {
         if view.rejection(&self.parent).is_some() {
             return None;
         }
-        let gateway = view.get(&OurGateway { key: parent_of(view, &self.parent)? });
+        let gateway = view.get(&ManagedGateway { key: parent_of(view, &self.parent)? });
         let controller = gateway.as_ref().as_ref()?.class.controller.clone();
         let listeners = view.get(&DeclaredListeners { owner: self.parent.clone() });
         let points = listeners.iter().map(|listener| AttachPoint {
@@ -66,7 +67,7 @@ impl Query for AttachPoints {
     }
 }
 
-/// A route under each of its parents that is ours, in the order of `parentRefs`.
+/// A route's attachment to each parent that we manage, in the order of `parentRefs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attachments {
     pub(crate) route: ObjectKey,
@@ -74,11 +75,11 @@ pub(crate) struct Attachments {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attachment {
-    /// The place in `parentRefs`.
+    /// The index in `parentRefs`.
     pub(crate) index: usize,
     pub(crate) parent: ObjectKey,
     pub(crate) controller: ControllerName,
-    /// The listeners that take the route, or what refused it first.
+    /// The listeners that accept the route, or the first reason why none does.
     pub(crate) listeners: Result<Vec<Arc<str>>, &'static Cause>,
 }
 
@@ -86,13 +87,13 @@ impl Query for Attachments {
     type Value = Vec<Attachment>;
 
     fn compute(&self, view: &View<'_>) -> Vec<Attachment> {
-        let Some(route) = Common::read(view, &self.route) else { return Vec::new() };
+        let Some(route) = CommonRouteSpec::read(view, &self.route) else { return Vec::new() };
         let hostnames = route.hostnames();
         let mut attachments = Vec::with_capacity(route.parent_refs.len());
         for (index, reference) in route.parent_refs.iter().enumerate() {
             let Some(parent) = parent_key(reference, &self.route) else { continue };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
-                let listeners = narrow(view, &found.points, reference, &self.route, &hostnames);
+                let listeners = matching_listeners(view, &found.points, reference, &self.route, &hostnames);
                 attachments.push(Attachment {
                     index,
                     parent: found.key.clone(),
@@ -113,10 +114,11 @@ pub(crate) fn parent_key(reference: &ParentRef, route: &ObjectKey) -> Option<Obj
         .then(|| ObjectKey::new(kind, namespace, reference.name.shared()))
 }
 
-/// Candidates narrow step by step; what leaves none is the verdict. One listener that takes the route suffices.
+/// Filters the listeners by section and port, then by `allowedRoutes`, then by hostname. The step that leaves none
+/// gives the reason. One matching listener is enough.
 ///
 /// Source: `RouteConditionReason` documentation, `ParentReference` field documentation.
-fn narrow(
+fn matching_listeners(
     view: &View<'_>,
     points: &[AttachPoint],
     reference: &ParentRef,
@@ -131,17 +133,18 @@ fn narrow(
     if named.is_empty() {
         return Err(&ROUTE_NO_MATCHING_PARENT);
     }
-    let welcome = |point: &&AttachPoint| {
+    let allows = |point: &&AttachPoint| {
         point.kinds.contains(&route.kind) && point.namespaces.admits(view, &route.namespace)
     };
-    let allowing: Vec<&AttachPoint> = named.into_iter().filter(welcome).collect();
+    let allowing: Vec<&AttachPoint> = named.into_iter().filter(allows).collect();
     if allowing.is_empty() {
         return Err(&ROUTE_NOT_ALLOWED);
     }
-    let meets = |point: &&AttachPoint| hostnames.iter().any(|hostname| hostname.intersects(&point.hostname));
-    let taking: Vec<&AttachPoint> = allowing.into_iter().filter(meets).collect();
-    if taking.is_empty() {
+    let matches_host =
+        |point: &&AttachPoint| hostnames.iter().any(|hostname| hostname.intersects(&point.hostname));
+    let matching: Vec<&AttachPoint> = allowing.into_iter().filter(matches_host).collect();
+    if matching.is_empty() {
         return Err(&ROUTE_NO_MATCHING_HOSTNAME);
     }
-    Ok(taking.iter().map(|point| Arc::clone(&point.name)).collect())
+    Ok(matching.iter().map(|point| Arc::clone(&point.name)).collect())
 }

@@ -1,17 +1,13 @@
-//! TLS to backends: BackendTLSPolicies (which one governs a backend, what it demands, what is said about it), and what
-//! Backends demand themselves.
+//! TLS to backends, as a BackendTLSPolicy or a Backend's `spec.tls` requires it. [`policies`](crate::policies) decides
+//! which policy applies.
 //!
-//! A policy that cannot be enforced still governs: its backend gets no traffic then, and never plain text.
+//! A policy that cannot be enforced still applies: its backend then gets no traffic, and never plaintext.
 
-mod ancestors;
-mod meaning;
-mod outcome;
-mod own;
-mod room;
-mod targets;
+mod effective;
+mod inline;
+mod policy;
+mod status;
 
-pub(crate) use ancestors::reference as ancestor_reference;
-pub(crate) use outcome::{outcome, refused_status};
-pub(crate) use own::OwnTls;
-pub(crate) use room::Unapplied;
-pub(crate) use targets::BackendTls;
+pub(crate) use effective::BackendTls;
+pub(crate) use inline::InlineTlsOf;
+pub(crate) use status::outcome;

@@ -1,4 +1,4 @@
-//! Backends: where references lead, and where the instances are.
+//! Resolves backendRefs to clusters and endpoints.
 
 mod endpoints;
 mod external;
@@ -24,45 +24,45 @@ use crate::origin::{namespace_or, origin};
 use crate::view::View;
 pub(crate) use endpoints::{EndpointsOf, address};
 pub(crate) use external::backend_outcome;
-pub(crate) use protocols::Speech;
+pub(crate) use protocols::RouteProtocol;
 pub(crate) use slices::slice_outcome;
 
-/// Why a backend's share fails.
+/// Why a backendRef cannot be used. Its share of the traffic fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct UnresolvedBackend {
     pub(crate) cause: &'static Cause,
     pub(crate) reason: FailureReason,
     pub(crate) message: Arc<str>,
 }
 
-impl Refusal {
-    fn new(cause: &'static Cause, message: String) -> Refusal {
-        Refusal { cause, reason: FailureReason::BackendInvalid, message: message.into() }
+impl UnresolvedBackend {
+    fn new(cause: &'static Cause, message: String) -> UnresolvedBackend {
+        UnresolvedBackend { cause, reason: FailureReason::BackendInvalid, message: message.into() }
     }
 
-    fn guarded(cause: &'static Cause, message: &str) -> Refusal {
-        Refusal { cause, reason: FailureReason::BackendGuarded, message: message.into() }
+    fn unusable_tls(cause: &'static Cause, message: &str) -> UnresolvedBackend {
+        UnresolvedBackend { cause, reason: FailureReason::BackendGuarded, message: message.into() }
     }
 }
 
-/// The object that a reference names, whether or not it exists, and the cluster that it leads to.
+/// Resolves a route's backendRef. Returns the referenced object, even if it does not exist, and its cluster.
 ///
-/// The grant is judged first, so that a reference without one tells nothing about its target.
+/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
 pub(crate) fn resolve(
     view: &View<'_>,
     route: &ObjectKey,
     reference: &BackendRef,
-) -> (Origin, Result<ClusterKey, Refusal>) {
-    resolve_as(view, route, reference, Speech::of(route.kind))
+) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
+    resolve_as(view, route, reference, RouteProtocol::of(route.kind))
 }
 
-/// The same, where the kind of the route does not tell what is said to the backend.
+/// Like [`resolve`], for a referrer whose kind does not determine the protocol.
 pub(crate) fn resolve_as(
     view: &View<'_>,
     route: &ObjectKey,
     reference: &BackendRef,
-    speech: Speech,
-) -> (Origin, Result<ClusterKey, Refusal>) {
+    route_protocol: RouteProtocol,
+) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
     let named = Origin {
@@ -73,24 +73,24 @@ pub(crate) fn resolve_as(
     if !permits(view, &Referrer::of(route), group, kind, &namespace, name) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
-        return (named, Err(Refusal::new(&REF_NOT_PERMITTED, message)));
+        return (named, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
     }
     let known = Kind::of(group, kind).filter(|kind| matches!(kind, Kind::Service | Kind::Backend));
     let Some(known) = known else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
-        return (named, Err(Refusal::new(&BACKEND_KIND, message)));
+        return (named, Err(UnresolvedBackend::new(&BACKEND_KIND, message)));
     };
     let object = ObjectKey::new(known, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
-    (named, (*view.get(&Resolution { object, port, speech })).clone())
+    (named, (*view.get(&Resolution { object, port, route_protocol })).clone())
 }
 
-/// Why a group and kind name no backend, with the remedy where a known kind is meant.
+/// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
 fn unknown_kind(group: &str, kind: &str) -> String {
     let meant =
         [Kind::Service, Kind::Backend].into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
     match meant {
-        None => "is of no known kind of backend".to_owned(),
+        None => "is not a supported kind of backend".to_owned(),
         Some(meant) if meant.group() == group => format!("has a misspelt kind: write kind: {meant}"),
         Some(meant) if group.is_empty() => {
             format!("is referred to without its group: add group: {}", meant.group())
@@ -99,35 +99,35 @@ fn unknown_kind(group: &str, kind: &str) -> String {
             format!("is referred to with group {group}: for a Kubernetes Service, leave the group out")
         }
         Some(meant) => {
-            format!("is referred to with group {group}: only that of group {} is known", meant.group())
+            format!("is referred to with group {group}: only group {} is supported", meant.group())
         }
     }
 }
 
-/// Where a backend leads, and how it is spoken to there.
+/// The cluster of a backend's port for a route protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Resolution {
     object: ObjectKey,
     port: Option<u16>,
-    speech: Speech,
+    route_protocol: RouteProtocol,
 }
 
 impl Query for Resolution {
-    type Value = Result<ClusterKey, Refusal>;
+    type Value = Result<ClusterKey, UnresolvedBackend>;
 
-    fn compute(&self, view: &View<'_>) -> Result<ClusterKey, Refusal> {
+    fn compute(&self, view: &View<'_>) -> Result<ClusterKey, UnresolvedBackend> {
         let (port, protocol) = match self.object.kind {
-            Kind::Service => services::resolve(view, &self.object, self.port, self.speech)?,
-            // Its endpoints have ports of their own.
-            _ => (0, external::resolve(view, &self.object, self.speech)?),
+            Kind::Service => services::resolve(view, &self.object, self.port, self.route_protocol)?,
+            // A Backend's endpoints carry their own ports.
+            _ => (0, external::resolve(view, &self.object, self.route_protocol)?),
         };
         let endpoints =
-            EndpointsKey { origin: origin(&self.object), port, transport: self.speech.transport() };
+            EndpointsKey { origin: origin(&self.object), port, transport: self.route_protocol.transport() };
         Ok(ClusterKey { endpoints, protocol })
     }
 }
 
-/// How a backend is spoken to.
+/// A cluster's connection settings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,
@@ -141,11 +141,11 @@ impl Query for ClusterOf {
     }
 }
 
-/// How TLS is spoken to the instances of a backend. One that demands TLS that cannot be spoken is no cluster.
+/// The TLS settings of a cluster. A backend whose required TLS cannot be used never becomes a cluster.
 fn tls(view: &View<'_>, key: &ClusterKey) -> Option<Arc<UpstreamTls>> {
     let ClusterKey { endpoints, protocol } = key;
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
-        return None; // nobody who demands TLS is heard (`Speech::is_guardable`)
+        return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)
     }
     let Origin { kind, namespace, name } = &endpoints.origin;
     let object = |kind| ObjectKey::new(kind, namespace, Arc::clone(name));

@@ -1,14 +1,14 @@
-//! Everything that resolution finds fault with: one table, from which conditions, `check`, logs and the
-//! reference of diagnostics are rendered.
+//! The table of all diagnostics of resolution. Conditions, `check`, logs and the diagnostics reference are
+//! rendered from it.
 
 use portcullis_api::{Rule, Severity};
 
-/// A kind of finding, and the reason that conditions give for it.
+/// A kind of finding, with its condition reason.
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub struct Cause {
-    /// How the finding is called in diagnostics.
+    /// Its code, severity, summary and hint.
     pub rule: Rule,
-    /// The reason that a condition gives for it; empty where no condition does.
+    /// The condition reason. Empty if it appears in no condition.
     pub reason: &'static str,
 }
 
@@ -27,303 +27,303 @@ macro_rules! causes {
 }
 
 causes! {
-    // A code of admission's range, which it had while these policies were not read.
+    // This code is in admission's range, and stays there because codes never change.
     POLICY_NOT_ENFORCED = "PC0253" Error "NotEnforced",
-        "a protecting policy is not enforced yet, so the traffic of its targets is refused",
-        "use an ExternalAuth filter, the Gateway's spec.tls.frontend or the listener option portcullis.dev/minimumVersion instead, and remove that from the policy";
+        "a security-relevant policy is not enforced yet, so the traffic of its targets is blocked",
+        "use an ExternalAuth filter, the Gateway's spec.tls.frontend or the listener option portcullis.dev/minimumVersion instead, and remove the setting from the policy";
     // Gateway classes and Gateways.
     CLASS_PARAMETERS = "PC0301" Error "InvalidParameters",
         "the class's parametersRef cannot be used",
-        "remove parametersRef, or name an object of a kind that this controller takes";
+        "remove parametersRef, or refer to a valid EnvoyProxy";
     CLASS_PARAMETERS_IGNORED = "PC0302" Warning "",
-        "the class's parametersRef has no effect here",
-        "nothing needs to change: it is meant for another controller";
+        "the class's parametersRef is ignored",
+        "no action needed: it is meant for another controller";
     CLASS_MISSING = "PC0303" Warning "",
-        "the Gateway's class does not exist or is not ours",
-        "create a GatewayClass of this name, or correct spec.gatewayClassName";
+        "the Gateway's class does not exist or belongs to another controller",
+        "create a GatewayClass with this name, or correct spec.gatewayClassName";
     CLASS_REFUSED = "PC0304" Warning "Pending",
         "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
-        "see the GatewayClass's own conditions";
+        "see the GatewayClass's conditions";
     GATEWAY_PARAMETERS = "PC0305" Error "InvalidParameters",
         "the Gateway's infrastructure.parametersRef cannot be used",
-        "remove parametersRef, or name an object of a kind that this controller takes";
+        "remove parametersRef, or refer to a valid EnvoyProxy";
     GATEWAY_PARAMETERS_IGNORED = "PC0306" Warning "",
-        "the Gateway's infrastructure.parametersRef has no effect here",
-        "nothing needs to change: it is meant for another controller";
+        "the Gateway's infrastructure.parametersRef is ignored",
+        "no action needed: it is meant for another controller";
     ADDRESS_UNSUPPORTED = "PC0307" Error "UnsupportedAddress",
-        "an address of the Gateway is of a type that cannot be had",
-        "ask for type IPAddress, with an address of this machine or without value";
+        "an address of the Gateway has an unsupported type or value",
+        "use type IPAddress, with an address of this machine or without a value";
     ADDRESS_NOT_USABLE = "PC0308" Error "AddressNotUsable",
         "an address of the Gateway cannot be bound",
-        "ask for an address that this machine has";
+        "request an address that this machine has";
     ADDRESS_NOT_ASSIGNED = "PC0309" Error "AddressNotAssigned",
         "the Gateway has no address",
-        "ask for an address that can be had, or for none";
+        "request an available address, or remove spec.addresses";
     ADDRESSES_PARTLY_ASSIGNED = "PC0310" Warning "PartiallyAssigned",
-        "an address of the Gateway cannot be had with the routability it asks for",
+        "an address of the Gateway is not available with the requested routability",
         "remove routability from the address";
     ADDRESSES_NOT_ASSIGNED = "PC0311" Error "NotAssigned",
-        "no address of the Gateway can be had with the routability it asks for",
+        "no address of the Gateway is available with the requested routability",
         "remove routability from the addresses";
     GATEWAY_LISTENERS_NOT_VALID = "PC0312" Error "ListenersNotValid",
-        "listeners of the Gateway are not accepted",
-        "see the conditions of the listeners that the message names";
+        "some listeners of the Gateway are not accepted",
+        "see the conditions of the listeners named in the message";
     GATEWAY_INVALID = "PC0313" Error "Invalid",
         "no listener of the Gateway can be served",
         "see the conditions of its listeners";
     GATEWAY_LISTENERS_NOT_RESOLVED = "PC0314" Error "ListenersNotResolved",
-        "references of the Gateway's listeners are not resolved",
-        "see the conditions of the listeners that the message names";
+        "some listeners of the Gateway have unresolved references",
+        "see the conditions of the listeners named in the message";
     CLIENT_CERTIFICATE_REF = "PC0315" Error "InvalidClientCertificateRef",
         "the Gateway's client certificate for backends cannot be used",
-        "name a Secret with a certificate in tls.crt and the key that fits it in tls.key";
+        "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
     DEFAULT_GATEWAY_NO_EFFECT = "PC0316" Info "",
-        "default Gateways have no effect yet",
+        "default Gateways are not supported yet",
         "name the Gateway in the parentRefs of its routes";
     // Listeners.
     LISTENER_PROTOCOL = "PC0320" Error "UnsupportedProtocol",
-        "the listener's protocol is not served",
+        "the listener's protocol is not supported",
         "use HTTP, HTTPS, TLS, TCP, UDP or microgateway.airlock.com/http3";
     LISTENER_VALUE = "PC0321" Error "UnsupportedValue",
-        "a value of the listener is not supported",
-        "correct or remove the TLS options or filters that the message names";
+        "the listener has an unsupported value",
+        "correct or remove the TLS options or filters named in the message";
     LISTENER_NO_CLIENT_CA = "PC0322" Error "NoValidCACertificate",
-        "client certificates are demanded, and no CA certificate for them can be used, so nobody gets in",
-        "see the condition ResolvedRefs";
+        "client certificates are required but no CA certificate can be used, so all clients are rejected",
+        "see the ResolvedRefs condition";
     LISTENER_HOSTNAME_CONFLICT = "PC0324" Error "HostnameConflict",
         "another listener has the same port, protocol and hostname",
-        "give the listener a hostname or port of its own";
+        "give the listener its own hostname or port";
     LISTENER_PROTOCOL_CONFLICT = "PC0325" Error "ProtocolConflict",
-        "another listener has the same port and a protocol that cannot share it",
-        "give the listener a port of its own";
+        "another listener uses the same port with an incompatible protocol",
+        "give the listener its own port";
     LISTENER_PORT_SHARED = "PC0326" Error "PortUnavailable",
         "an older Gateway at the same address serves this port and hostname",
-        "give the Gateway an address, or the listener a port or hostname, of its own; for manifests that are meant for a cluster, use check --for cluster";
+        "give the Gateway its own address, or the listener its own port or hostname; for manifests that are meant for a cluster, use check --for cluster";
     LISTENER_PORT_IN_USE = "PC0327" Error "PortUnavailable",
         "the listener's port cannot be bound",
-        "stop what uses the port, or choose another";
+        "stop the process that uses the port, or choose another port";
     LISTENER_ROUTE_KINDS = "PC0328" Error "InvalidRouteKinds",
-        "the listener allows a kind of route that it cannot take",
-        "list only kinds that fit the listener's protocol";
+        "the listener allows a route kind that it does not support",
+        "list only kinds that are compatible with the listener's protocol";
     LISTENER_OVERLAPPING_HOSTNAMES = "PC0330" Info "OverlappingHostnames",
-        "the listener's hostname overlaps another's on the same port",
-        "clients that reuse a connection for another name get 421 and connect anew; nothing needs to change";
+        "the listener's hostname overlaps with another listener's on the same port",
+        "no action needed: clients that reuse a connection for another hostname get 421 and reconnect";
     LISTENER_OVERLAPPING_CERTIFICATES = "PC0331" Info "OverlappingCertificates",
-        "the listener's certificate has names that another's on the same port has too",
-        "clients that reuse a connection for another name get 421 and connect anew; nothing needs to change";
+        "the listener's certificate shares names with another listener's on the same port",
+        "no action needed: clients that reuse a connection for another hostname get 421 and reconnect";
     LISTENER_OPTION_FOREIGN = "PC0332" Info "",
-        "a TLS option of another implementation has no effect",
-        "nothing needs to change: it is meant for another controller";
+        "a TLS option of another implementation is ignored",
+        "no action needed: it is meant for another controller";
     LISTENER_OPTION_DROPPED = "PC0333" Warning "",
-        "a TLS option has values that the engine lacks",
-        "remove the values that the message names; the others are in effect";
+        "a TLS option has values that the engine does not support",
+        "remove the values named in the message; the others are in effect";
     HOSTNAME_IS_ADDRESS = "PC0334" Error "",
         "a hostname is an IP address and matches nothing",
-        "leave the hostname out to take requests to the address";
+        "omit the hostname to accept requests sent to the IP address";
     NAMESPACE_SELECTOR = "PC0335" Warning "",
         "a namespace selector selects nothing",
-        "give the selector matchLabels or matchExpressions that mean something";
+        "give the selector valid matchLabels or matchExpressions";
     PASSTHROUGH_CERTIFICATES = "PC0336" Warning "",
-        "certificates and options have no effect where TLS is passed through",
+        "certificates and TLS options have no effect in Passthrough mode",
         "remove certificateRefs and options, or use mode Terminate";
     LISTENER_FILTER_INVALID = "PC0337" Error "InvalidListenerFilter",
         "a filter of the listener is invalid",
-        "correct the filter that the message names: until then nothing is served unfiltered";
+        "correct the filter named in the message; until then no request is served";
     LISTENER_FILTER_REF = "PC0338" Error "InvalidListenerFilterRef",
-        "a filter of the listener refers to what cannot be used, so all requests are answered with 500",
-        "correct the reference that the message names";
+        "a filter of the listener has an unresolved reference, so all requests get a 500 response",
+        "correct the reference named in the message";
     LISTENER_FILTER_HOST = "PC0339" Warning "",
-        "a filter of the listener would change the host, which has no effect",
+        "a listener filter cannot change the Host header",
         "remove host from allowedResponseHeaders";
     // ListenerSets.
     SET_NOT_ALLOWED = "PC0340" Error "NotAllowed",
-        "the Gateway does not take ListenerSets of this namespace",
-        "let the Gateway's allowedListeners admit the namespace";
+        "the Gateway does not allow ListenerSets from this namespace",
+        "allow the namespace in the Gateway's allowedListeners";
     SET_PARENT_NOT_ACCEPTED = "PC0341" Error "ParentNotAccepted",
         "the Gateway is not accepted",
-        "see the Gateway's own conditions";
+        "see the Gateway's conditions";
     SET_PARENT_NOT_PROGRAMMED = "PC0342" Error "ParentNotProgrammed",
         "the Gateway is not programmed",
-        "see the Gateway's own conditions";
+        "see the Gateway's conditions";
     SET_LISTENERS_NOT_VALID = "PC0343" Error "ListenersNotValid",
-        "listeners of the ListenerSet cannot be served",
-        "see the conditions of the listeners that the message names";
+        "some listeners of the ListenerSet cannot be served",
+        "see the conditions of the listeners named in the message";
     SET_PARENT_UNKNOWN = "PC0344" Warning "",
-        "the ListenerSet's parent does not exist or is not ours",
+        "the ListenerSet's parent does not exist or belongs to another controller",
         "correct spec.parentRef";
-    // Gateway classes and Gateways once more.
+    // GatewayClasses and Gateways, continued.
     BUNDLE_VERSION_UNKNOWN = "PC0345" Warning "UnsupportedVersion",
-        "the cluster's Gateway API CRDs are of a release that is not known",
-        "install the CRDs of a release from v1.4 to v1.7; what is read of others is understood as far as it is known";
+        "the cluster's Gateway API CRDs have an unsupported version",
+        "install the CRDs of a release from v1.4 to v1.7; with other releases, only the known fields are used";
     GATEWAY_POLICY_UNAPPLIED = "PC0346" Error "NoRoomInStatus",
-        "a policy has no room in its status for this Gateway, so that it is not in effect here and its backends get no traffic",
-        "remove entries from the policy's status.ancestors that their controllers have left there, or split the policy";
+        "a policy's status.ancestors is full, so the policy is not in effect for this Gateway and its backends get no traffic from it",
+        "remove other controllers' stale entries from the policy's status.ancestors, or split the policy";
     // EnvoyProxies.
     PROXY_FIELD_OF_OTHER_ENGINE = "PC0350" Error "InvalidParameters",
-        "a field of the EnvoyProxy is not for this engine",
-        "remove the field, or let the GatewayClass name the controller of the engine that has it";
+        "a field of the EnvoyProxy is not supported by this engine",
+        "remove the field, or set the GatewayClass's controllerName to the engine that supports it";
     PROXY_FIELD_IGNORED = "PC0351" Warning "",
         "a field of the EnvoyProxy has no effect on this engine",
-        "nothing needs to change: the file was written for another controller";
+        "no action needed: the manifest was written for another controller";
     PROXY_FIELD_NOT_YET = "PC0352" Warning "",
         "a field of the EnvoyProxy has no effect yet",
-        "do without the field for now";
+        "remove the field, or leave it until it is supported";
     PROXY_FIELD_FOR_POLICIES = "PC0353" Info "",
-        "a field of the EnvoyProxy has no effect, since only policies use it that are not read yet",
-        "nothing needs to change";
+        "a field of the EnvoyProxy has no effect, because only policies that are not supported yet use it",
+        "no action needed";
     PROXY_FIELD_FOR_FLEETS = "PC0354" Info "",
-        "a field of the EnvoyProxy is about proxies that run for one Gateway alone, and has no effect here",
-        "use the options of portcullis itself for what concerns its process";
+        "a field of the EnvoyProxy applies to a whole proxy, and has no effect where Gateways share one",
+        "use the command-line options of portcullis to configure its process";
     PROXY_FIELD_ALWAYS = "PC0355" Info "",
-        "a field of the EnvoyProxy asks for what this engine always does",
-        "nothing needs to change";
+        "a field of the EnvoyProxy requests what this engine always does",
+        "no action needed";
     PROXY_UNUSED = "PC0356" Warning "",
-        "nothing that is ours refers to the EnvoyProxy",
-        "name it in parametersRef of a GatewayClass, or in infrastructure.parametersRef of a Gateway";
+        "no GatewayClass or Gateway of this controller refers to the EnvoyProxy",
+        "refer to it in a GatewayClass's parametersRef, or in a Gateway's infrastructure.parametersRef";
     PROXY_DEPRECATED = "PC0357" Warning "DeprecatedField",
-        "a field of the EnvoyProxy is superseded",
-        "use the field that the message names";
+        "a field of the EnvoyProxy is deprecated",
+        "use the field named in the message";
     PROXY_VALUE = "PC0358" Error "InvalidParameters",
-        "a value of the EnvoyProxy means nothing",
-        "correct the value that the message names";
+        "the EnvoyProxy has an invalid value",
+        "correct the value named in the message";
     PROXY_FIELD_OF_CLASS = "PC0359" Warning "",
-        "a field of the EnvoyProxy has an effect only where a GatewayClass names it",
-        "name the EnvoyProxy in parametersRef of the GatewayClass";
+        "a field of the EnvoyProxy takes effect only if a GatewayClass refers to it",
+        "refer to the EnvoyProxy in the GatewayClass's parametersRef";
     ENGINE_REFUSED = "PC0360" Error "RefusedByEngine",
-        "the engine refuses what the object comes to, and serves without it or on what it had",
-        "the engine's words tell what it refuses; it is tried again when the object changes";
+        "the proxy rejected the configuration generated from this object, and keeps the previous version if there is one",
+        "the message is the proxy's own error; the configuration is sent again when the object changes";
     PROXY_OPERATOR = "PC0361" Warning "",
-        "a format of an access log or span has an operator that this engine does not know, and writes as absent",
-        "leave the operator out, or serve with Envoy";
+        "an access log or span format has an operator that this engine does not support and logs as missing",
+        "remove the operator, or use the Envoy engine";
     PROXY_BACKEND = "PC0362" Warning "",
-        "a backend that the EnvoyProxy sends telemetry to cannot be used, so that nothing is sent there",
-        "create the backend, correct the reference, or permit it by a ReferenceGrant";
+        "a telemetry backend of the EnvoyProxy cannot be used, so nothing is sent to it",
+        "create the backend, correct the reference, or permit it with a ReferenceGrant";
     PROXY_FORMAT = "PC0363" Warning "",
-        "the EnvoyProxy asks for telemetry in a format that this engine lacks",
-        "use OpenTelemetry for traces and Gzip for metrics, or serve with Envoy";
+        "the EnvoyProxy uses a telemetry format that this engine does not support",
+        "use OpenTelemetry for traces and Gzip for metrics, or use the Envoy engine";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
-        "no listener of the parent has the section name and port that the route names",
-        "correct sectionName and port of the parentRef";
+        "no listener of the parent matches the parentRef's sectionName and port",
+        "correct the parentRef's sectionName and port";
     ROUTE_NOT_ALLOWED = "PC0402" Error "NotAllowedByListeners",
-        "no listener of the parent takes routes of this kind and namespace",
-        "let allowedRoutes of a listener admit the route's namespace and kind";
+        "no listener of the parent allows routes of this kind and namespace",
+        "allow the route's namespace and kind in a listener's allowedRoutes";
     ROUTE_NO_MATCHING_HOSTNAME = "PC0403" Error "NoMatchingListenerHostname",
-        "no hostname of the route is served by a listener of the parent",
-        "give the route a hostname that falls under the listener's";
+        "no hostname of the route matches a listener of the parent",
+        "give the route a hostname that matches the listener's";
     ROUTE_PARENT_UNKNOWN = "PC0404" Warning "",
-        "a parent of the route does not exist or is not ours",
+        "a parent of the route does not exist or belongs to another controller",
         "correct the parentRef";
     ROUTE_NOT_SERVED = "PC0405" Warning "",
         "the route is attached to its parent, but no listener that it is attached to is served",
-        "correct what is reported about the parent and its listeners";
+        "fix the problems reported for the parent and its listeners";
     ROUTE_PARTLY_SERVED = "PC0406" Info "",
         "some listeners that the route is attached to are not served",
-        "correct what is reported about these listeners";
+        "fix the problems reported for these listeners";
     RULE_VALUE = "PC0410" Error "UnsupportedValue",
-        "a value of the rule is not supported",
-        "correct the value that the message names";
+        "the rule has an unsupported value",
+        "correct the value named in the message";
     RULE_FILTERS = "PC0411" Error "IncompatibleFilters",
-        "filters of the rule cannot go together",
-        "remove one of the filters that the message names";
+        "the rule has incompatible filters",
+        "remove one of the filters named in the message";
     RULE_EXTENSION = "PC0412" Error "InvalidKind",
-        "a filter of the rule refers to a kind that is not known",
-        "remove the filter, or refer to a kind that this controller knows";
+        "a filter of the rule refers to an unsupported kind",
+        "remove the filter, or refer to a kind that this controller supports";
     RULE_SESSION_NO_EFFECT = "PC0414" Info "",
-        "session persistence has no effect yet",
-        "nothing needs to change";
+        "session persistence is not supported yet",
+        "no action needed";
     RULE_NO_BACKENDS = "PC0415" Warning "",
-        "the rule has no backend and answers 500",
+        "the rule has no backend and responds with 500",
         "add backendRefs, or a RequestRedirect filter";
     RULE_ZERO_WEIGHT = "PC0416" Warning "",
-        "all backends of the rule have weight 0, so it answers 503",
+        "all backends of the rule have weight 0, so it responds with 503",
         "give a backend a weight above 0";
     ROUTE_NO_PARENT = "PC0417" Warning "",
-        "the route names no parent and is served nowhere",
+        "the route has no parent, so it is not served",
         "name a Gateway or ListenerSet in parentRefs";
     L4_ZERO_WEIGHT = "PC0418" Warning "",
         "all backends of the route have weight 0, so its connections are closed and its datagrams dropped",
         "give a backend a weight above 0";
     L4_RULE_IGNORED = "PC0419" Warning "",
-        "the route's first rule takes everything, so this one has no effect",
+        "the route's first rule gets all traffic, so this rule has no effect",
         "list all backends in the first rule";
     RULE_HEADER_NO_EFFECT = "PC0420" Warning "",
-        "a header that a filter changes is written by whoever sends a message, so the change has no effect",
-        "take Connection, Content-Length, Keep-Alive, Proxy-Connection, TE, Transfer-Encoding and Upgrade out of the filter";
+        "a filter modifies a hop-by-hop or framing header, which has no effect",
+        "remove Connection, Content-Length, Keep-Alive, Proxy-Connection, TE, Transfer-Encoding and Upgrade from the filter";
     RULE_BESIDE_REDIRECT = "PC0421" Info "",
-        "a rule that redirects sends no request to a backend, so what changes or copies requests has no effect",
-        "take RequestHeaderModifier and RequestMirror out of the rule";
+        "a redirecting rule sends no request to a backend, so request header modifiers and mirrors have no effect",
+        "remove RequestHeaderModifier and RequestMirror from the rule";
     RULE_PATTERN_BUDGET = "PC0422" Error "UnsupportedValue",
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
-        "a policy of Envoy Gateway that has no effect yet",
-        "check that the traffic can do without it; the targets are served as if it were absent";
+        "an Envoy Gateway policy is not supported yet and has no effect",
+        "check that the traffic does not need it; its targets are served as if it did not exist";
     POLICY_NO_TARGET = "PC0451" Warning "",
         "a policy's target, or the section of it that the policy names, does not exist",
         "correct the name; targets are in the policy's namespace, and a section is a listener or a named rule";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
-        "create the Service, or correct name, namespace and port of the backendRef";
+        "create the Service, or correct the backendRef's name, namespace and port";
     BACKEND_KIND = "PC0502" Error "InvalidKind",
-        "the backend is of a kind that is not known",
+        "the backend's kind is not supported",
         "refer to a Service or a Backend of gateway.envoyproxy.io";
     REF_NOT_PERMITTED = "PC0503" Error "RefNotPermitted",
         "no ReferenceGrant permits the reference into another namespace",
-        "create a ReferenceGrant in the namespace that is referred to";
+        "create a ReferenceGrant in the referenced namespace";
     BACKEND_PROTOCOL = "PC0504" Error "UnsupportedProtocol",
-        "the backend speaks a protocol that the route cannot speak",
+        "the backend's protocol is not compatible with the route",
         "use a port without appProtocol, or with http, kubernetes.io/h2c or, for HTTPRoutes, kubernetes.io/ws";
     BACKEND_VALUE = "PC0505" Error "UnsupportedValue",
-        "the backend is of a sort that is not forwarded to",
-        "use a Service with endpoints of its own";
+        "the backend's type is not supported",
+        "use a Service that has its own endpoints";
     BACKEND_GUARDED = "PC0506" Error "",
-        "TLS to the backend is demanded and cannot be spoken, so requests fail with 500",
-        "see the conditions of the BackendTLSPolicy, or what is said of the Backend's own tls";
+        "the backend requires TLS but its TLS settings cannot be used, so requests fail with 500",
+        "see the conditions of the BackendTLSPolicy, or the diagnostics for the Backend's spec.tls";
     BACKEND_LOOPBACK = "PC0507" Info "",
-        "the backend leads to this machine itself",
-        "nothing needs to change where the file is for one machine";
+        "the backend has a loopback address",
+        "no action needed if the file is used on a single machine";
     BACKEND_ENDPOINT_IGNORED = "PC0508" Warning "",
         "an endpoint of the backend cannot be used",
         "correct the endpoint's address and port";
     BACKEND_FALLBACK_NO_EFFECT = "PC0509" Info "",
-        "fallback backends have no effect yet",
-        "nothing needs to change";
+        "fallback backends are not supported yet",
+        "no action needed";
     POLICY_INVALID = "PC0510" Error "Invalid",
-        "the policy demands what cannot be enforced, so its targets get no traffic",
-        "correct or remove what the message names";
+        "the policy cannot be enforced, so its targets get no traffic",
+        "correct or remove the value named in the message";
     BACKEND_OUT_OF_SCOPE = "PC0511" Error "UnsupportedValue",
-        "a backend of a cluster may not be on this machine or its link",
-        "lead to a Service, or allow the network with --allow-backend";
+        "in a cluster, backends on loopback or link-local addresses or Unix sockets are blocked",
+        "refer to a Service, or allow the network with --allow-backend";
     POLICY_CONFLICTED = "PC0512" Error "Conflicted",
-        "another policy, older or first by name, governs the target",
-        "remove one of the policies, or let one name a port in sectionName";
+        "another policy takes precedence for the target, because it is older or first by name",
+        "remove one of the policies, or limit one to a port with sectionName";
     POLICY_TARGET = "PC0513" Error "TargetNotFound",
-        "the policy's target, or the port of it that the policy names, does not exist; a backend that it was meant for gets no traffic",
-        "name a Service, or a port of it by its name, in the policy's namespace";
+        "the policy's target or its named port does not exist; a backend that the policy was meant for gets no traffic",
+        "refer to a Service in the policy's namespace, or to one of its ports by name";
     POLICY_NO_CA = "PC0514" Error "NoValidCACertificate",
         "no CA certificate of the policy can be used, so its targets get no traffic",
-        "see the condition ResolvedRefs";
+        "see the ResolvedRefs condition";
     POLICY_CA_REF = "PC0515" Error "InvalidCACertificateRef",
         "a CA certificate for a backend cannot be used",
-        "name a ConfigMap with PEM certificates in ca.crt, in the namespace of what refers to it";
+        "refer to a ConfigMap with PEM certificates in ca.crt, in the namespace of the referring object";
     POLICY_CA_KIND = "PC0516" Error "InvalidKind",
-        "a CA certificate is of a kind that is not known",
+        "a CA certificate reference has an unsupported kind",
         "refer to a ConfigMap, a Secret or a ClusterTrustBundle";
     SLICE_APP_PROTOCOL_NO_EFFECT = "PC0517" Info "",
-        "the appProtocol of an EndpointSlice has no effect where its Service says another",
-        "write it to the Service's port: what a route can speak is decided there";
+        "the appProtocol of an EndpointSlice has no effect if it differs from the Service's",
+        "set it on the Service's port, which determines the protocol";
     BACKEND_TLS_INVALID = "PC0518" Error "",
-        "the Backend demands TLS that cannot be spoken, so it gets no traffic",
-        "correct or remove what the message names";
+        "the Backend's TLS settings cannot be used, so it gets no traffic",
+        "correct or remove the value named in the message";
     BACKEND_TLS_UNCHECKED = "PC0519" Warning "",
-        "the Backend's certificate is not checked: whoever is in between can read and change everything",
-        "name the authority in caCertificateRefs instead of insecureSkipVerify";
+        "the Backend's certificate is not verified, so anyone on the network path can read and modify the traffic",
+        "set caCertificateRefs instead of insecureSkipVerify";
     BACKEND_TLS_NO_EFFECT = "PC0520" Info "",
         "a TLS setting of the Backend has no effect",
-        "nothing needs to change, or remove the field";
+        "no action needed; the field can be removed";
     BACKEND_WSS_NO_EFFECT = "PC0521" Info "",
         "the appProtocol wss does not turn on TLS: connections to this Backend are plaintext",
         "for TLS, set spec.tls of the Backend or attach a BackendTLSPolicy";
@@ -333,28 +333,28 @@ causes! {
     // TLS.
     CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",
-        "name a Secret with a certificate in tls.crt and the key that fits it in tls.key";
+        "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
     CERTIFICATE_NOT_PERMITTED = "PC0602" Error "RefNotPermitted",
         "no ReferenceGrant permits the reference to a certificate in another namespace",
         "create a ReferenceGrant in the Secret's namespace";
     CERTIFICATE_MISSING = "PC0603" Error "InvalidCertificateRef",
-        "the listener ends TLS and names no certificate",
+        "the listener terminates TLS but has no certificate",
         "add certificateRefs";
     CLIENT_CA_NOT_PERMITTED = "PC0604" Error "RefNotPermitted",
-        "no ReferenceGrant permits the Gateway's reference to a CA certificate for clients in another namespace",
-        "create a ReferenceGrant in the namespace that is referred to, from Gateways";
+        "no ReferenceGrant permits the Gateway's reference to a client CA certificate in another namespace",
+        "create a ReferenceGrant from Gateways in the referenced namespace";
     CLIENT_CA_KIND = "PC0605" Error "InvalidCACertificateKind",
-        "a CA certificate for clients is of a kind that is not known",
+        "a client CA certificate reference has an unsupported kind",
         "refer to a ConfigMap, a Secret or a ClusterTrustBundle";
     CLIENT_CA_REF = "PC0606" Error "InvalidCACertificateRef",
-        "a CA certificate for clients cannot be used",
-        "name a ConfigMap with PEM certificates in ca.crt";
+        "a client CA certificate cannot be used",
+        "refer to a ConfigMap with PEM certificates in ca.crt";
     CLIENT_VALIDATION_INSECURE = "PC0607" Warning "",
-        "clients without a valid certificate are served on some port (AllowInsecureFallback)",
-        "use AllowValidOnly, unless backends decide by x-forwarded-client-cert";
+        "clients without a valid certificate are accepted on at least one port (AllowInsecureFallback)",
+        "use AllowValidOnly, unless the backends authorize by x-forwarded-client-cert";
     CERTIFICATE_KEY_EXCLUDED = "PC0608" Warning "",
         "the listener's TLS options exclude the certificate's key, so handshakes with it fail",
-        "allow a signature algorithm and, for TLS 1.2, a cipher that fits the key, or use another certificate";
+        "allow a signature algorithm and, for TLS 1.2, a cipher that matches the key, or use another certificate";
     BACKEND_ALPN_ALWAYS = "PC0613" Warning "",
         "Envoy cannot omit ALPN towards HTTP backends: it offers only the protocol that it uses, http/1.1 or h2",
         "use the native engine for a backend that rejects ALPN";
@@ -372,7 +372,7 @@ mod tests {
         assert!(codes.is_sorted_by(|a, b| a < b), "{codes:?}");
     }
 
-    /// What a condition gives as its reason must be one by the CRD's pattern.
+    /// Every reason must match the CRD's pattern.
     #[test]
     fn reasons_are_valid() {
         for cause in CAUSES.iter().filter(|cause| !cause.reason.is_empty()) {

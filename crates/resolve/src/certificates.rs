@@ -1,4 +1,4 @@
-//! Certificates of listeners: references, grants and what the Secrets hold.
+//! Resolves certificate references and loads the certificates from Secrets.
 
 use std::sync::Arc;
 
@@ -9,15 +9,15 @@ use portcullis_model::{Certificate, KeyType, TlsOptions, TlsServer};
 use crate::causes::{
     CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, CERTIFICATE_REF, Cause,
 };
-use crate::client_validation::{Demand, Demanded};
+use crate::client_validation::{ClientValidationOf, RequiredValidation};
 use crate::finding::Finding;
 use crate::grants::{Referrer, permits};
-use crate::listeners::{Declared, DeclaredListeners, Protocol, parent_of};
+use crate::listeners::{DeclaredListener, DeclaredListeners, Protocol, parent_of};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::view::View;
 
-/// What a listener ends TLS with. A listener without TLS has neither findings nor a server.
+/// The TLS termination settings of a listener. Empty for a listener that does not terminate TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerTls {
     pub(crate) owner: ObjectKey,
@@ -26,11 +26,11 @@ pub(crate) struct ListenerTls {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TlsOutcome {
-    /// References that do not resolve, the gravest first.
+    /// References that do not resolve, the most severe first.
     pub(crate) unresolved: Vec<Finding>,
-    /// What is wrong with certificates that do resolve.
+    /// Problems with certificates that do resolve.
     pub(crate) warnings: Vec<Finding>,
-    /// With the certificates that do; nothing if none does.
+    /// The server settings with the usable certificates. `None` if there is none.
     pub(crate) server: Option<Arc<TlsServer>>,
 }
 
@@ -60,14 +60,18 @@ impl Query for ListenerTls {
         if tls.certificates.is_empty() {
             unresolved.push(Finding::plain(&CERTIFICATE_MISSING, path));
         }
-        let demanded = demanded(view, &self.owner, listener);
-        let clients = match demanded.as_ref().map(|demanded| demanded.validation.clone()) {
-            Some(None) => None, // nobody gets in
+        let required_validation = required_validation(view, &self.owner, listener);
+        let clients = match required_validation
+            .as_ref()
+            .map(|required_validation| required_validation.validation.clone())
+        {
+            Some(None) => None, // no client could be verified, so every handshake fails
             Some(Some(validation)) => Some(Some(validation)),
             None => Some(None),
         };
-        let unresolved_authorities = demanded.into_iter().flat_map(|demanded| demanded.unresolved);
-        unresolved.extend(unresolved_authorities.map(|finding| told_to(&self.owner, listener, finding)));
+        let unresolved_cas =
+            required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
+        unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
         let server = clients
             .filter(|_| !certificates.is_empty())
             .map(|clients| Arc::new(TlsServer { certificates, options: tls.options.clone(), clients }));
@@ -97,22 +101,26 @@ fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath
     })
 }
 
-/// What the Gateway demands of a listener's clients.
-fn demanded(view: &View<'_>, owner: &ObjectKey, listener: &Declared) -> Option<Demanded> {
+/// The client certificate validation that the Gateway requires for a listener.
+fn required_validation(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> Option<RequiredValidation> {
     let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
     let gateway = parent_of(view, owner).filter(|_| is_https)?;
-    (*view.get(&Demand { gateway, port: listener.port })).clone()
+    (*view.get(&ClientValidationOf { gateway, port: listener.port })).clone()
 }
 
-/// A ListenerSet is told the cause without the names of the Gateway's objects.
-fn told_to(owner: &ObjectKey, listener: &Declared, finding: Finding) -> Finding {
+/// Removes the names of the Gateway's objects from a finding that is reported on a ListenerSet.
+fn redact_for(owner: &ObjectKey, listener: &DeclaredListener, finding: Finding) -> Finding {
     match owner.kind {
         Kind::ListenerSet => Finding::plain(finding.cause, listener.path.clone()),
         _ => finding,
     }
 }
 
-/// The certificate that a reference leads to, or why it leads nowhere.
+/// Loads the referenced certificate, or explains why it cannot be used.
 pub(crate) fn certificate(
     view: &View<'_>,
     from: &Referrer,
@@ -127,7 +135,7 @@ pub(crate) fn certificate(
         return Err((&CERTIFICATE_NOT_PERMITTED, message));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {
-        return Err((&CERTIFICATE_REF, format!("{kind} {namespace}/{name} is no Secret")));
+        return Err((&CERTIFICATE_REF, format!("{kind} {namespace}/{name} is not a Secret")));
     }
     let key = ObjectKey::new(Kind::Secret, namespace, reference.name.shared());
     (*view.get(&SecretCertificate { key: key.clone() }))
@@ -135,10 +143,10 @@ pub(crate) fn certificate(
         .map_err(|why| (&CERTIFICATE_REF, format!("Secret {}/{} {why}", key.namespace, key.name)))
 }
 
-/// The entry of a Secret with an OCSP response for its certificate, in DER: ours, since Kubernetes has no name for it.
+/// The Secret key that holds a DER OCSP response to staple. The name is our own, since Kubernetes defines none.
 const STAPLE: &str = "tls.ocsp-staple";
 
-/// The certificate that a Secret holds, or why it holds none.
+/// The certificate in a Secret, or why it cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SecretCertificate {
     key: ObjectKey,

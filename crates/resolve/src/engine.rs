@@ -1,10 +1,12 @@
-//! What the engine can do, and whose Gateways are ours: inputs of resolution that no object holds.
+//! The inputs of resolution that are not objects: the engine's capabilities, and which GatewayClasses we manage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_api::Kind;
-use portcullis_model::{CipherSuite, Curve, LogSubject, SignatureScheme, TlsVersion, UpstreamScope};
+use portcullis_model::{
+    CipherSuite, Curve, FilterKinds, LogSubject, SignatureScheme, TlsVersion, UpstreamScope,
+};
 
 use crate::envoy_proxy::{self, BootstrapJudge, FieldEffect};
 use crate::listeners::Protocol;
@@ -18,16 +20,16 @@ pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 /// The engine that will serve the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Engine {
-    /// What it can do.
+    /// The features that it supports.
     pub capabilities: Capabilities,
-    /// Where the objects come from, which decides whose classes are ours.
+    /// Where the objects come from, which decides which classes we manage.
     pub source: Source,
-    /// Where backends may be.
+    /// The addresses at which backends are allowed.
     pub upstreams: UpstreamScope,
     /// Where it runs.
     pub placement: Placement,
-    /// Whether ports count as bound while nobody has tried to bind them: where statuses are shown and nothing
-    /// is served.
+    /// Whether ports count as bound without a report from the engine. For commands that show statuses without
+    /// serving.
     pub assume_bound: bool,
 }
 
@@ -36,59 +38,61 @@ pub struct Engine {
 pub enum Placement {
     /// On this machine, whose addresses Gateways share.
     Machine,
-    /// Each Gateway, or all that are merged, has engines of its own with a network of their own: they bind the ports of
-    /// its listeners whatever other Gateways do, and are reached by Services.
+    /// In a fleet per Gateway, or per set of merged Gateways. A fleet has its own network namespace, so it binds
+    /// its listeners' ports regardless of other Gateways, and is exposed by Services.
     Fleets,
 }
 
 /// Where objects come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// From files, where every GatewayClass is ours whatever its controllerName, so that any vendor's
-    /// manifests run as they are.
+    /// From files. Every GatewayClass is managed regardless of its controllerName, so that any vendor's manifests
+    /// run unchanged.
     Files,
-    /// From a cluster, where the classes of these controllerNames are ours.
+    /// From a cluster. The classes with these controllerNames are managed.
     Cluster(Vec<Arc<str>>),
 }
 
-/// What an engine serves.
+/// The features that an engine supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capabilities {
     /// The listener protocols.
     pub protocols: BTreeSet<Protocol>,
     /// The kinds of routes.
     pub route_kinds: BTreeSet<Kind>,
+    /// The HTTP filters. A rule or listener that needs any other responds with 500.
+    pub filters: FilterKinds,
     /// The TLS versions.
     pub tls_versions: BTreeSet<TlsVersion>,
-    /// The suites of TLS 1.2.
+    /// The TLS 1.2 cipher suites.
     pub cipher_suites: BTreeSet<CipherSuite>,
-    /// The groups for key exchange.
+    /// The key exchange groups.
     pub curves: BTreeSet<Curve>,
-    /// The schemes that it signs with.
+    /// The signature schemes.
     pub signature_schemes: BTreeSet<SignatureScheme>,
-    /// Whether each endpoint of a backend can be sent a server name of its own.
+    /// Whether each endpoint of a backend can have its own SNI.
     pub endpoint_names: bool,
     /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
     pub omits_alpn: bool,
-    /// The Gateway API features that are in effect, for `GatewayClass.status.supportedFeatures`.
+    /// The supported Gateway API features, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
-    /// What lines of access logs can be about.
+    /// The supported types of access log.
     pub log_subjects: BTreeSet<LogSubject>,
-    /// Whether access logs have the operators that Envoy alone knows.
+    /// Whether access log formats support Envoy's full set of operators.
     pub envoy_log_operators: bool,
-    /// Whether telemetry is told in other ways than OpenTelemetry's protocol and gzip: to Zipkin and Datadog, by Brotli and
-    /// Zstandard.
+    /// Whether Zipkin and Datadog tracing, and Brotli and Zstandard compression of metrics, are supported in
+    /// addition to OpenTelemetry and gzip.
     pub every_telemetry_format: bool,
-    /// What tells whether a bootstrap may be changed like that, where bootstraps may be changed.
+    /// Validates a modified bootstrap. `None` if the bootstrap cannot be modified.
     pub bootstrap: Option<BootstrapJudge>,
-    /// What becomes of each field of an EnvoyProxy, by path below `spec`.
+    /// The effect of each EnvoyProxy field, by path below `spec`.
     pub envoy_proxy: BTreeMap<&'static str, FieldEffect>,
 }
 
-/// Features of the Gateway API that the native data plane has in effect.
+/// The Gateway API features that the native data plane supports.
 ///
-/// Source: the feature names of the Gateway API v1.7.0 (`pkg/features`). Files and clusters tell the same, though there is
-/// nothing to label where no Service stands for a Gateway.
+/// Source: the feature names of the Gateway API v1.7.0 (`pkg/features`). The list is the same for files and
+/// clusters, although infrastructure labels have nothing to apply to if a Gateway has no Service.
 const NATIVE_FEATURES: &[&str] = &[
     "BackendTLSPolicy",
     "BackendTLSPolicySANValidation",
@@ -147,7 +151,7 @@ const NATIVE_FEATURES: &[&str] = &[
 ];
 
 impl Capabilities {
-    /// What the native data plane serves.
+    /// The capabilities of the native data plane.
     #[must_use]
     pub fn native() -> Capabilities {
         let tls = portcullis_model::TlsOptions::default();
@@ -167,6 +171,7 @@ impl Capabilities {
                 Kind::TcpRoute,
                 Kind::UdpRoute,
             ]),
+            filters: FilterKinds::ALL,
             tls_versions: BTreeSet::from([TlsVersion::V1_2, TlsVersion::V1_3]),
             cipher_suites: tls.cipher_suites.into_iter().collect(),
             curves: BTreeSet::from([Curve::X25519MlKem768, Curve::X25519, Curve::P256, Curve::P384]),
@@ -184,7 +189,7 @@ impl Capabilities {
 }
 
 impl Capabilities {
-    /// What Envoy serves.
+    /// The capabilities of Envoy.
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
@@ -252,7 +257,7 @@ impl Engine {
         }
     }
 
-    /// The `controllerName`s of the classes that are ours; none where all are.
+    /// The `controllerName`s of the classes that we manage. Empty if we manage all classes.
     #[must_use]
     pub fn controllers(&self) -> Vec<Arc<str>> {
         match &self.source {
@@ -267,14 +272,14 @@ impl Engine {
         self.capabilities.envoy_log_operators
     }
 
-    /// The same engine where nothing is served: ports count as bound unless somebody says otherwise.
+    /// Makes ports count as bound unless a report says otherwise. For commands that do not serve.
     #[must_use]
     pub fn assuming_bound(mut self) -> Engine {
         self.assume_bound = true;
         self
     }
 
-    /// The same engine where EnvoyProxies may change the bootstrap, as far as this lets them.
+    /// Lets EnvoyProxies modify the bootstrap, subject to `validator`.
     #[must_use]
     pub fn judging_bootstraps(mut self, judge: BootstrapJudge) -> Engine {
         let effect = match self.placement {
@@ -286,7 +291,7 @@ impl Engine {
         self
     }
 
-    /// Whether classes of this controllerName are ours.
+    /// Whether we manage classes with this controllerName.
     pub(crate) fn owns(&self, controller_name: &str) -> bool {
         match &self.source {
             Source::Files => true,

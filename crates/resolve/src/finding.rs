@@ -8,13 +8,13 @@ use portcullis_api::{Diagnostic, FieldPath, ObjectKey, recent};
 
 use crate::causes::Cause;
 
-/// Something that resolution finds fault with, at a field of the object in question.
+/// A problem or remark about one field of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) cause: &'static Cause,
     pub(crate) path: FieldPath,
     pub(crate) message: Arc<str>,
-    /// What to do, where it can be said more exactly than the cause says it.
+    /// Overrides the cause's hint with a more specific one.
     pub(crate) hint: Option<Cow<'static, str>>,
 }
 
@@ -23,7 +23,7 @@ impl Finding {
         Finding { cause, path, message: message.into(), hint: None }
     }
 
-    /// A finding that needs no particulars.
+    /// A finding whose message is the cause's summary.
     pub(crate) fn plain(cause: &'static Cause, path: FieldPath) -> Finding {
         Finding::new(cause, path, cause.rule.summary)
     }
@@ -38,7 +38,7 @@ impl Finding {
     }
 }
 
-/// The messages of findings in one line, each once.
+/// Joins the distinct messages of findings into one line.
 pub(crate) fn messages<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
     let mut seen: Vec<&str> = Vec::new();
     for finding in findings {
@@ -49,7 +49,7 @@ pub(crate) fn messages<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> S
     seen.join("; ")
 }
 
-/// The conditions of an object or of a part of it, all at one generation.
+/// Builds the conditions of an object, or of a part of it, for one generation.
 #[derive(Clone, Debug)]
 pub(crate) struct Conditions {
     generation: i64,
@@ -58,10 +58,10 @@ pub(crate) struct Conditions {
 
 impl Conditions {
     pub(crate) fn at(generation: i64) -> Conditions {
-        Conditions { generation, list: Vec::with_capacity(2) } // what a route has when all is well
+        Conditions { generation, list: Vec::with_capacity(2) } // a healthy route has two
     }
 
-    /// Adds a condition. Types and reasons are constants of ours, valid by a test.
+    /// Adds a condition. Types and reasons are our own constants, and a test checks that they are valid.
     pub(crate) fn add(
         &mut self,
         condition_type: &'static str,
@@ -98,7 +98,8 @@ impl Conditions {
         self.add(condition_type, ConditionStatus::Unknown, "Pending", message);
     }
 
-    /// False with the reason of the first finding and the messages of all; True if there is none.
+    /// Adds a condition that is True if there are no findings. Otherwise it is False, with the first finding's
+    /// reason and all messages.
     pub(crate) fn resolved<'a>(
         &mut self,
         condition_type: &'static str,
@@ -128,9 +129,9 @@ pub(crate) mod condition {
     pub(crate) const SUPPORTED_VERSION: &str = "SupportedVersion";
     pub(crate) const WARNING: &str = "Warning";
     pub(crate) const ADDRESSES_ASSIGNED: &str = "AddressesAssigned";
-    /// A type of our own, as the API has none.
+    /// Our own type, since the Gateway API has none for this.
     pub(crate) const POLICY_NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
-    /// Another.
+    /// Our own type, for configuration that the proxy rejected.
     pub(crate) const REFUSED: &str = "portcullis.dev/Refused";
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
 }

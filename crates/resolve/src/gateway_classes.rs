@@ -1,4 +1,4 @@
-//! GatewayClasses: whose Gateways are ours.
+//! GatewayClasses: which ones we manage, and their status.
 
 mod bundle;
 
@@ -18,34 +18,34 @@ use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 
-/// What a class says about its Gateways. Nothing if it does not exist or is not ours.
+/// The settings that a class gives its Gateways. `None` if it does not exist or we do not manage it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Class {
     pub(crate) name: Arc<str>,
 }
 
-/// A class of ours.
+/// A GatewayClass that we manage.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct OurClass {
+pub(crate) struct ManagedClass {
     pub(crate) controller: ControllerName,
-    /// Whether the class was written for another controller; its manifests are then taken as they are.
+    /// Whether the class was written for another controller. Parameters meant for that controller are then ignored.
     pub(crate) foreign: bool,
-    /// Whether its parameters cannot be used.
-    pub(crate) refused: bool,
-    /// Whether it is refused and has no last good parameters either. Defaults might lack a protection, so its Gateways
-    /// serve nothing.
+    /// Whether its parameters are invalid.
+    pub(crate) has_invalid_parameters: bool,
+    /// Whether its parameters are invalid and there are no last good ones. The defaults might lack a security
+    /// setting, so its Gateways serve nothing.
     pub(crate) lacks_settings: bool,
     pub(crate) name: Arc<str>,
-    /// The EnvoyProxy that governs its Gateways.
+    /// The EnvoyProxy that applies to its Gateways.
     pub(crate) parameters: Option<ObjectKey>,
-    /// Whether the listeners of all its Gateways are as those of one.
+    /// Whether its Gateways are merged (`mergeGateways`).
     pub(crate) merges: bool,
 }
 
 impl Query for Class {
-    type Value = Option<OurClass>;
+    type Value = Option<ManagedClass>;
 
-    fn compute(&self, view: &View<'_>) -> Option<OurClass> {
+    fn compute(&self, view: &View<'_>) -> Option<ManagedClass> {
         let class = view.gateway_class(&ObjectKey::new(Kind::GatewayClass, "", Arc::clone(&self.name)))?;
         let controller = class.spec.controller_name.clone();
         if !view.engine().owns(controller.as_str()) {
@@ -54,13 +54,13 @@ impl Query for Class {
         let foreign = is_foreign(view, &class);
         let parameters = envoy_proxy::of_class(view, &class, foreign);
         let proxy = parameters.proxy.as_ref().and_then(|proxy| view.envoy_proxy(proxy));
-        let last_good = parameters.refuse().then(|| view.last_good_parameters(&self.name).cloned());
+        let last_good = parameters.is_invalid().then(|| view.last_good_parameters(&self.name).cloned());
         let proxy = proxy.or_else(|| last_good.clone().flatten());
-        Some(OurClass {
+        Some(ManagedClass {
             lacks_settings: last_good == Some(None),
             controller,
             foreign,
-            refused: parameters.refuse(),
+            has_invalid_parameters: parameters.is_invalid(),
             name: Arc::clone(&self.name),
             merges: proxy.is_some_and(|proxy| proxy.spec.merge_gateways == Some(true)),
             parameters: parameters.proxy,
@@ -68,8 +68,8 @@ impl Query for Class {
     }
 }
 
-/// For each class of ours whose parameters can be used, that these are its last good ones; and that those of classes
-/// that are gone or have none no longer hold.
+/// Store changes that record the valid parameters of each changed class as its last good ones, and remove the
+/// record for classes that were deleted or have no parameters.
 pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<Change> {
     let changed = |kind| changes.objects.iter().filter(move |key| key.kind == kind);
     let mut classes: BTreeSet<ObjectKey> = changed(Kind::GatewayClass).cloned().collect();
@@ -77,7 +77,7 @@ pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<
     let change = |key: ObjectKey| {
         let class = view.get(&Class { name: Arc::clone(&key.name) });
         let class = class.as_ref().as_ref();
-        if class.is_some_and(|class| class.refused) {
+        if class.is_some_and(|class| class.has_invalid_parameters) {
             return None;
         }
         Some(match class.and_then(|class| view.envoy_proxy(class.parameters.as_ref()?)) {
@@ -88,13 +88,13 @@ pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<
     classes.into_iter().filter_map(change).collect()
 }
 
-/// Whether a class was written for another controller: only from files are such classes ours.
+/// Whether a class was written for another controller. We manage such classes only when reading files.
 pub(crate) fn is_foreign(view: &View<'_>, class: &GatewayClass) -> bool {
     view.engine().source == Source::Files
         && !class.spec.controller_name.as_str().starts_with("portcullis.dev/")
 }
 
-/// The feature that is in effect only where there can be ClusterTrustBundles (GEP-5075).
+/// A feature that is supported only if the cluster serves ClusterTrustBundles (GEP-5075).
 const TRUST_BUNDLES: &str = "ClusterTrustBundle";
 
 /// The status of a GatewayClass.
@@ -107,7 +107,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut conditions = Conditions::at(class.metadata.generation.unwrap_or(1));
     findings.extend(envoy_proxy::of_class(view, &class, is_foreign(view, &class)).finding);
     let refusals = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
-    conditions.resolved(condition::ACCEPTED, "Accepted", "the class is ours", refusals);
+    conditions.resolved(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", refusals);
     findings.extend(bundle::unknown(view));
     let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";

@@ -8,7 +8,7 @@ use portcullis_api::{Kind, ObjectKey};
 use crate::memo::Query;
 use crate::view::View;
 
-/// Who refers.
+/// The kind and namespace of an object that holds a reference.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Referrer {
     pub(crate) kind: Kind,
@@ -23,7 +23,7 @@ impl Referrer {
 
 /// Whether objects of one kind and namespace may refer to an object. Within a namespace they always may.
 ///
-/// Judged before the object is looked up, so that the answer never tells whether it exists.
+/// Call this before looking the object up, so that a denial never reveals whether the object exists.
 pub(crate) fn permits(
     view: &View<'_>,
     from: &Referrer,

@@ -1,4 +1,4 @@
-//! GRPCRoutes: all but their matches means what it means in an HTTPRoute.
+//! GRPCRoutes. Apart from matches, they resolve like HTTPRoutes.
 
 mod matches;
 mod rules;
@@ -6,13 +6,13 @@ mod rules;
 use portcullis_api::ObjectKey;
 
 use crate::http_routes;
-use crate::routes::{Closed, RouteMeaning, ServedRoute};
+use crate::routes::{Blocked, ResolvedRoute, ServedRoute};
 use crate::view::View;
 pub(crate) use matches::read as read_match;
 pub(crate) use rules::as_http;
 
-/// What a GRPCRoute means. Nothing if it does not exist.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey, closed: Option<&Closed>) -> Option<RouteMeaning> {
+/// Resolves a GRPCRoute. `None` if it does not exist.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
     let route = view.grpc_route(key)?;
-    http_routes::meaning(view, key, closed, route.spec.rules.len(), ServedRoute::Grpc)
+    http_routes::resolve(view, key, blocked, route.spec.rules.len(), ServedRoute::Grpc)
 }

@@ -1,6 +1,5 @@
-//! HTTPRoutes: what they mean, wherever they attach.
+//! Resolves HTTPRoutes, independently of where they attach.
 
-mod filters;
 pub(crate) mod matches;
 mod rules;
 mod widening;
@@ -13,28 +12,27 @@ use portcullis_model::{ClusterKey, Route};
 use crate::age::age;
 use crate::finding::Finding;
 use crate::origin::origin;
-use crate::routes::{Closed, Common, RouteMeaning, ServedRoute, verdict};
+use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute, summarize_rule_errors};
 use crate::view::View;
-pub(crate) use filters::auth;
-use rules::{RuleMeaning, RuleOf};
+use rules::{ResolvedRule, RuleOf};
 
-/// What an HTTPRoute means. Nothing if it does not exist.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey, closed: Option<&Closed>) -> Option<RouteMeaning> {
+/// Resolves an HTTPRoute. `None` if it does not exist.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
     let route = view.http_route(key)?;
-    meaning(view, key, closed, route.spec.rules.len(), ServedRoute::Http)
+    resolve(view, key, blocked, route.spec.rules.len(), ServedRoute::Http)
 }
 
-/// What a route of this many rules means.
-pub(crate) fn meaning(
+/// Resolves an HTTPRoute or GRPCRoute that has `rules` rules.
+pub(crate) fn resolve(
     view: &View<'_>,
     key: &ObjectKey,
-    closed: Option<&Closed>,
+    blocked: Option<&Blocked>,
     rules: usize,
     served: impl FnOnce(Arc<Route>) -> ServedRoute,
-) -> Option<RouteMeaning> {
-    let common = Common::read(view, key)?;
-    let rules: Vec<RuleMeaning> =
-        (0..rules).map(|index| RuleOf { route: key, index, closed }.read(view)).collect();
+) -> Option<ResolvedRoute> {
+    let common = CommonRouteSpec::read(view, key)?;
+    let rules: Vec<ResolvedRule> =
+        (0..rules).map(|index| RuleOf { route: key, index, blocked }.read(view)).collect();
     let mut findings: Vec<Finding> = Vec::new();
     let mut understood = Vec::with_capacity(rules.len());
     for rule in &rules {
@@ -48,18 +46,18 @@ pub(crate) fn meaning(
         rules: understood,
     };
     let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
-    let (refusal, dropped) = verdict(&invalid);
-    Some(RouteMeaning {
+    let (rejection, dropped) = summarize_rule_errors(&invalid);
+    Some(ResolvedRoute {
         route: served(Arc::new(route)),
-        closed: None,
-        refusal,
+        blocked: None,
+        rejection,
         dropped,
         unresolved: rules.iter().flat_map(|rule| rule.unresolved.iter().cloned()).collect(),
         findings,
     })
 }
 
-/// The clusters that a route leads to, some of them more than once.
+/// The clusters that a route uses. May contain duplicates.
 pub(crate) fn clusters(route: &Route) -> impl Iterator<Item = ClusterKey> {
     route.rules.iter().flat_map(|rule| rule.clusters()).cloned()
 }

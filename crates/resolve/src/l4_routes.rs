@@ -1,4 +1,4 @@
-//! TLSRoutes, TCPRoutes and UDPRoutes: what they mean, wherever they attach.
+//! Resolves TLSRoutes, TCPRoutes and UDPRoutes, independently of where they attach.
 
 use std::sync::Arc;
 
@@ -9,18 +9,19 @@ use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
 use portcullis_model::{Failure, L4Route, Target, WeightedBackend};
 
 use crate::age::age;
-use crate::backends::{self, Refusal, Speech};
+use crate::backends::{self, RouteProtocol, UnresolvedBackend};
 use crate::causes::{L4_RULE_IGNORED, L4_ZERO_WEIGHT};
 use crate::finding::Finding;
 use crate::origin::origin;
-use crate::routes::{Closed, Common, RouteMeaning, ServedRoute};
+use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute};
 use crate::view::View;
 
-/// What a route below HTTP means. Nothing if it does not exist.
+/// Resolves an L4 route. `None` if it does not exist.
 ///
-/// Its first rule holds: only v1alpha2 has several, and without matches the first takes everything.
-pub(crate) fn read(view: &View<'_>, key: &ObjectKey, closed: Option<&Closed>) -> Option<RouteMeaning> {
-    let common = Common::read(view, key)?;
+/// Only the first rule is used. Only v1alpha2 allows several, and since rules have no matches, the first gets all
+/// traffic.
+pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
+    let common = CommonRouteSpec::read(view, key)?;
     let rules: &[L4RouteRule] = match view.object(key)? {
         Object::TlsRoute(route) => &route.spec.rules,
         Object::TcpRoute(route) => &route.spec.rules,
@@ -29,29 +30,31 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, closed: Option<&Closed>) ->
     };
     let references = rules.first().map(|rule| rule.backend_refs.as_slice()).unwrap_or_default();
     let path = FieldPath::of("spec").field("rules");
-    let failure = closed.and_then(|closed| closed.failure(rules.first().and_then(|rule| rule.name.as_ref())));
+    let failure =
+        blocked.and_then(|blocked| blocked.failure(rules.first().and_then(|rule| rule.name.as_ref())));
     let reader = Reader { view, key, common, references, failure, path: path.index(0).field("backendRefs") };
-    let mut meaning = match key.kind {
+    let mut resolved_route = match key.kind {
         Kind::TlsRoute => {
-            let (terminated, unresolved, findings) = reader.read(Speech::Stream);
-            let (passed_through, _, _) = reader.read(Speech::PassedThrough);
-            RouteMeaning::plain(ServedRoute::Tls { terminated, passed_through }, unresolved, findings)
+            let (terminated, unresolved, findings) = reader.read(RouteProtocol::Stream);
+            let (passed_through, _, _) = reader.read(RouteProtocol::PassedThrough);
+            ResolvedRoute::plain(ServedRoute::Tls { terminated, passed_through }, unresolved, findings)
         }
         kind => {
-            let speech = if kind == Kind::UdpRoute { Speech::Datagrams } else { Speech::Stream };
-            let (route, unresolved, findings) = reader.read(speech);
-            RouteMeaning::plain(ServedRoute::L4(route), unresolved, findings)
+            let route_protocol =
+                if kind == Kind::UdpRoute { RouteProtocol::Datagrams } else { RouteProtocol::Stream };
+            let (route, unresolved, findings) = reader.read(route_protocol);
+            ResolvedRoute::plain(ServedRoute::L4(route), unresolved, findings)
         }
     };
     let ignored = (1..rules.len()).map(|index| Finding::plain(&L4_RULE_IGNORED, path.index(index)));
-    meaning.findings.extend(ignored);
-    Some(meaning)
+    resolved_route.findings.extend(ignored);
+    Some(resolved_route)
 }
 
 struct Reader<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
-    common: Common<'a>,
+    common: CommonRouteSpec<'a>,
     references: &'a [BackendRef],
     /// Why no connection or datagram is forwarded.
     failure: Option<Failure>,
@@ -59,15 +62,15 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// The route, the references that do not resolve, and everything found.
-    fn read(&self, speech: Speech) -> (Arc<L4Route>, Vec<Finding>, Vec<Finding>) {
+    /// Returns the route, the references that do not resolve, and all findings.
+    fn read(&self, route_protocol: RouteProtocol) -> (Arc<L4Route>, Vec<Finding>, Vec<Finding>) {
         let (mut unresolved, mut findings) = (Vec::new(), Vec::new());
         let mut backends = Vec::with_capacity(self.references.len());
         for (index, reference) in self.references.iter().enumerate() {
-            let (origin, resolved) = backends::resolve_as(self.view, self.key, reference, speech);
+            let (origin, resolved) = backends::resolve_as(self.view, self.key, reference, route_protocol);
             let target = match resolved {
                 Ok(cluster) => self.failure.clone().map_or(Target::Cluster(cluster), Target::Fail),
-                Err(Refusal { cause, reason, message }) => {
+                Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
                     if !cause.reason.is_empty() {
                         unresolved.push(finding.clone());

@@ -1,24 +1,28 @@
-//! Resolution: from a store of objects and reports to what is served and what is said about it.
+//! Resolution: from a store of objects and engine reports to the model, statuses and diagnostics.
 //!
 //! Pure: no I/O, no clock, no async. The same store always gives the same [`Resolved`], and
-//! [`Resolver::update`] gives what [`resolve`] would give afresh (checked by `tests/resolution/incremental.rs`).
+//! [`Resolver::update`] gives what [`resolve`] would give from scratch (checked by `tests/resolution/incremental.rs`).
 //!
-//! Read in this order: `resolver` (what is asked), `gateway_classes` and `gateways` (what is ours),
-//! `listeners` and `listener_sets` (which listeners live), `attachment` (which routes they take),
-//! `routes` with `http_routes`, `grpc_routes` and `l4_routes` (what a route means), `backends` (where it leads), `grants`, `certificates`,
-//! `tls_options`, `envoy_proxy` and `policies`. What can be wrong is one table, `causes`. How work is saved is the business of `memo` and `tally`.
+//! Read in this order: `resolver` (the entry points), `gateway_classes` and `gateways` (what we manage), `listeners` and
+//! `listener_sets` (which listeners are accepted), `attachment` (which routes attach to them), `routes` with
+//! `http_routes`, `grpc_routes` and `l4_routes` (rules), `filters` (one module per filter), `backends` (clusters and
+//! endpoints), `policies` (attachment of every policy kind), `backend_tls`, `grants`, `certificates`, `tls_options` and
+//! `envoy_proxy`. `causes` is the table of all diagnostics. `memo` and `aggregate` make resolution incremental.
 #![forbid(unsafe_code)]
 
 mod age;
+mod aggregate;
 mod attachment;
-mod authorities;
 mod backend_tls;
 mod backends;
+mod ca_bundles;
 mod causes;
 mod certificates;
 mod client_validation;
 mod engine;
+mod engine_rejections;
 mod envoy_proxy;
+mod filters;
 mod finding;
 mod gateway_classes;
 mod gateways;
@@ -34,12 +38,10 @@ mod origin;
 mod outcome;
 mod pattern_budget;
 mod policies;
-mod refused;
-mod refused_by_engine;
+mod rejected;
 mod resolver;
 mod routes;
 mod status_size;
-mod tally;
 mod tls_options;
 mod view;
 

@@ -1,4 +1,4 @@
-//! ListenerSets: whether their Gateway takes them, in which order, and what is said about them.
+//! ListenerSets: whether they attach to their Gateway, their precedence, and their status.
 
 mod status;
 
@@ -6,59 +6,58 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::age::Seniority;
-use crate::gateways::{AllowedSets, IsServed, OurGateway};
+use crate::age::CreationOrder;
+use crate::aggregate::Aggregate;
+use crate::gateways::{AllowedSets, IsServed, ManagedGateway};
 use crate::listeners::parent_of;
 use crate::memo::Query;
-use crate::tally::Tally;
 use crate::view::View;
-use status::IsGood;
+use status::CountsAsAttached;
 pub(crate) use status::outcome;
 
-/// Where a ListenerSet stands.
+/// Whether a ListenerSet is attached to its Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// Its parent is absent, of another kind or not ours: nothing is said about it.
-    Nowhere,
-    /// Its Gateway does not take it.
+pub(crate) enum SetAttachment {
+    /// Its parent is missing, of another kind or managed by another controller. It gets no status.
+    NoParent,
+    /// The Gateway's `allowedListeners` excludes it.
     NotAllowed(ObjectKey),
     /// Its Gateway is not accepted.
     ParentNotAccepted(ObjectKey),
-    /// Its entries count among the listeners of this Gateway.
+    /// Its listeners are merged into this Gateway's.
     Attached(ObjectKey),
 }
 
-/// Where a ListenerSet stands.
+/// Decides whether a ListenerSet is attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct PlaceOf {
+pub(crate) struct SetAttachmentOf {
     pub(crate) set: ObjectKey,
 }
 
-impl Query for PlaceOf {
-    type Value = Place;
+impl Query for SetAttachmentOf {
+    type Value = SetAttachment;
 
     /// Source: GEP-1713, `Gateway.spec.allowedListeners`.
-    fn compute(&self, view: &View<'_>) -> Place {
-        let Some(gateway) = parent_of(view, &self.set) else { return Place::Nowhere };
-        if view.get(&OurGateway { key: gateway.clone() }).is_none() {
-            return Place::Nowhere;
+    fn compute(&self, view: &View<'_>) -> SetAttachment {
+        let Some(gateway) = parent_of(view, &self.set) else { return SetAttachment::NoParent };
+        if view.get(&ManagedGateway { key: gateway.clone() }).is_none() {
+            return SetAttachment::NoParent;
         }
         if !view.get(&AllowedSets { gateway: gateway.clone() }).admits(view, &self.set.namespace) {
-            Place::NotAllowed(gateway)
+            SetAttachment::NotAllowed(gateway)
         } else if *view.get(&IsServed { gateway: gateway.clone() }) {
-            Place::Attached(gateway)
+            SetAttachment::Attached(gateway)
         } else {
-            Place::ParentNotAccepted(gateway)
+            SetAttachment::ParentNotAccepted(gateway)
         }
     }
 }
 
-/// Where the listeners of an object stand in the merged order: those of all Gateways before those of ListenerSets, and
-/// the older first.
+/// The precedence of an object's listeners: all Gateways before all ListenerSets, then oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) is_set: bool,
-    pub(crate) seniority: Seniority,
+    pub(crate) creation_order: CreationOrder,
     pub(crate) gateway: ObjectKey,
 }
 
@@ -74,41 +73,44 @@ impl Query for RankOf {
     fn compute(&self, view: &View<'_>) -> Option<Arc<Rank>> {
         let owner = || self.owner.clone();
         if self.owner.kind == Kind::Gateway {
-            let seniority = view.get(&OurGateway { key: owner() }).as_ref().as_ref()?.seniority.clone();
-            let rank = Rank { is_set: false, seniority, gateway: owner() };
+            let creation_order =
+                view.get(&ManagedGateway { key: owner() }).as_ref().as_ref()?.creation_order.clone();
+            let rank = Rank { is_set: false, creation_order, gateway: owner() };
             return view.get(&IsServed { gateway: owner() }).then(|| Arc::new(rank));
         }
-        let Place::Attached(gateway) = Place::clone(&view.get(&PlaceOf { set: owner() })) else {
+        let SetAttachment::Attached(gateway) =
+            SetAttachment::clone(&view.get(&SetAttachmentOf { set: owner() }))
+        else {
             return None;
         };
-        let seniority = Seniority::of(&self.owner, &view.listener_set(&self.owner)?.metadata);
-        Some(Arc::new(Rank { is_set: true, seniority, gateway }))
+        let creation_order = CreationOrder::of(&self.owner, &view.listener_set(&self.owner)?.metadata);
+        Some(Arc::new(Rank { is_set: true, creation_order, gateway }))
     }
 }
 
 /// How many ListenerSets of a Gateway count as attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct GoodSets {
+pub(crate) struct AttachedSetCount {
     pub(crate) gateway: ObjectKey,
 }
 
-impl Tally for GoodSets {
-    type Part = IsGood;
+impl Aggregate for AttachedSetCount {
+    type Part = CountsAsAttached;
     type Sum = i32;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.gateway)
     }
 
-    fn part(set: ObjectKey) -> IsGood {
-        IsGood { set }
+    fn part(set: ObjectKey) -> CountsAsAttached {
+        CountsAsAttached { set }
     }
 
-    fn object(part: &IsGood) -> &ObjectKey {
+    fn object(part: &CountsAsAttached) -> &ObjectKey {
         &part.set
     }
 
-    fn exchange(&self, sum: &mut i32, old: Option<&bool>, new: Option<&bool>) {
+    fn replace(&self, sum: &mut i32, old: Option<&bool>, new: Option<&bool>) {
         *sum += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
     }
 }

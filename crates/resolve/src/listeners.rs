@@ -1,30 +1,30 @@
-//! Listeners: which live, what they serve with, and what is said about them.
+//! Listeners: validation, conflicts, status and their form in the model.
 //!
-//! A listener goes through these steps: [`declared`] (what it says, and what of its own refuses it),
-//! [`judgement`] by the rule in [`claim`] (which of those that share a port stay), [`certificates`](crate::certificates),
-//! [`filters`] (what runs on every request) and the engine's reports ([`state`]), [`overlap`], and at last [`status`], [`served`] and [`ports`].
+//! A listener goes through these steps: [`declared`] (parsing and validation on its own), [`conflicts`] by the rule
+//! in [`claim`] (which listeners keep a shared port), [`certificates`](crate::certificates), [`filters`], the
+//! engine's reports ([`state`]), [`overlap`], and finally [`status`], [`served`] and [`ports`].
 
+mod blocked_backends;
 mod claim;
+mod conflicts;
+mod contenders;
 mod decisions;
 mod declared;
 mod filters;
-mod judgement;
 mod kinds;
 mod overlap;
 mod overlaps;
 mod ports;
-mod rivals;
 mod served;
 mod state;
 mod status;
 #[cfg(test)]
 mod tests;
 mod unserved;
-mod withheld;
 
 pub use claim::Protocol;
 pub(crate) use decisions::{Decision, Decisions};
-pub(crate) use declared::{Declared, DeclaredListeners, parent_of};
+pub(crate) use declared::{DeclaredListener, DeclaredListeners, parent_of};
 pub(crate) use filters::ListenerClusters;
 pub(crate) use served::Served;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};

@@ -1,13 +1,13 @@
 //! Memoised queries whose dependencies are recorded while they run.
 //!
-//! A [`Query`] is a pure function of what it reads through the [`View`]: inputs (objects, misses, index
-//! buckets, reports) and other queries. The memo notes every read. When inputs change, a wave marks what
-//! may be stale; a query runs again only when something that it read really changed, and an equal answer
-//! stops the wave there. What nobody reads any longer is dropped.
+//! A [`Query`] is a pure function of what it reads through the [`View`]: inputs (objects, missing objects, index
+//! buckets, reports) and other queries. The memo records every read. When inputs change, invalidation marks what
+//! may be stale. A query runs again only if something that it read has actually changed, and an equal result stops
+//! the propagation. Results that are no longer read are dropped.
 //!
-//! The scheme is the three-colour one of incremental systems: an input's change makes its readers *dirty*
-//! and everything above them *suspect*; a suspect asks those below it first, and is clean again if none of
-//! them changed. Where that would be thousands, a [`Dam`] holds the wave back.
+//! This is the usual three-colour scheme of incremental computation. A changed input makes its readers *dirty* and
+//! their transitive readers *maybe dirty*. A maybe-dirty query first refreshes its dependencies, and becomes clean
+//! if none of them changed. A [`Barrier`] stops the propagation where it would reach thousands of queries.
 
 mod graph;
 
@@ -24,45 +24,46 @@ use crate::view::{Input, View};
 use graph::Graph;
 pub(crate) use graph::NodeId;
 
-/// A pure function of what it reads through the view, named by its arguments.
+/// A pure function of what it reads through the view. The value of the type holds its arguments and is its cache
+/// key.
 pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
-    /// What it answers. An equal answer keeps the old allocation.
+    /// The result. If a new result equals the old one, the old allocation is kept.
     type Value: PartialEq + Send + Sync + 'static;
 
-    /// Answers from the view alone.
+    /// Computes the result, reading only through the view.
     fn compute(&self, view: &View<'_>) -> Self::Value;
 
-    /// Lets a new answer keep the allocations of the old one's parts, where they are equal.
+    /// Lets a new result share the allocations of equal parts of the old one.
     fn reuse(new: &mut Self::Value, old: &Self::Value) {
         let _ = (new, old);
     }
 
-    /// Whether waves stop at it until its answer is known to be another.
-    fn dam(&self) -> Option<Dam> {
+    /// Whether invalidation stops at this query until its result is known to have changed.
+    fn barrier(&self) -> Option<Barrier> {
         None
     }
 
-    /// Whether [`Query::revise`] is worth asking.
+    /// Whether the query implements [`Query::revise`].
     const REVISES: bool = false;
 
-    /// Answers from the old answer, where nothing that was read has changed but this. What it reads is added to what it
-    /// has read, until [`View::forget`]. Must be what [`Query::compute`] would answer.
+    /// Updates the old result incrementally, given that only `changed` has changed. New reads are added to the
+    /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`].
     fn revise(&self, view: &View<'_>, old: &Self::Value, changed: &Changes) -> Option<Self::Value> {
         let _ = (view, old, changed);
         None
     }
 }
 
-/// A query that thousands feed and thousands read, and whose answer seldom changes: a wave through it would make all of
-/// them suspects at every change. Dams are asked before everything else and in this order, so each may read, by whatever
-/// way, only those before it.
+/// An invalidation barrier, or "firewall" query: one that has thousands of dependencies and readers but rarely
+/// changes. Propagating through it would mark all of its readers on every change. Barriers are refreshed before all
+/// other queries and in this order, so each may depend, even indirectly, only on earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Dam {
-    /// Whether there is any policy of a kind that can protect.
+pub(crate) enum Barrier {
+    /// Whether any policy of a security-relevant kind exists.
     ProtectingKinds,
     /// The policies that are not in effect.
     Policies,
-    /// The listeners of ListenerSets that lost.
+    /// The ListenerSet listeners that lost a conflict.
     Losses,
     /// The names at which listeners overlap.
     Overlaps,
@@ -70,15 +71,15 @@ pub(crate) enum Dam {
     Unserved,
 }
 
-/// What has changed of all that a query has read.
+/// The dependencies of a query that have changed.
 pub(crate) struct Changes {
     queries: Vec<Arc<dyn Erased>>,
-    /// Objects that may have come to or gone from the [`View::children`] that it has read.
+    /// Objects that may have been added to or removed from the [`View::children`] that it read.
     pub(crate) moved: Vec<ObjectKey>,
 }
 
 impl Changes {
-    /// The queries of one type; nothing if there are others.
+    /// The changed queries, if they are all of type `Q`.
     pub(crate) fn only<Q: Query>(&self) -> Option<Vec<&Q>> {
         self.queries.iter().map(|query| query.as_any().downcast_ref::<Q>()).collect()
     }
@@ -86,11 +87,11 @@ impl Changes {
 
 type Value = Arc<dyn Any + Send + Sync>;
 
-/// A query whose type is forgotten.
+/// A type-erased query.
 trait Erased: Debug + Send + Sync {
     fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
     fn revises(&self) -> bool;
-    fn as_dam(&self) -> Option<Dam>;
+    fn as_barrier(&self) -> Option<Barrier>;
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
     fn same(&self, one: &Value, other: &Value) -> bool;
     fn as_any(&self) -> &(dyn Any + Send + Sync);
@@ -105,8 +106,8 @@ impl<Q: Query> Erased for Q {
         Arc::new(new)
     }
 
-    fn as_dam(&self) -> Option<Dam> {
-        self.dam()
+    fn as_barrier(&self) -> Option<Barrier> {
+        self.barrier()
     }
 
     fn revises(&self) -> bool {
@@ -130,11 +131,11 @@ impl<Q: Query> Erased for Q {
     }
 }
 
-/// The answers so far, and who read whom.
+/// The cached results and the dependency graph.
 #[derive(Default)]
 pub(crate) struct Memo {
     graph: RefCell<Graph>,
-    /// What the queries that are running now have read, the innermost last.
+    /// The reads of the queries that are running, the innermost last.
     reads: RefCell<Vec<Reads>>,
     runs: Cell<u64>,
 }
@@ -145,11 +146,11 @@ struct Reads {
 }
 
 impl Memo {
-    /// The answer of a query, noted as a read of the query that runs now.
+    /// The result of a query, recorded as a dependency of the running query.
     pub(crate) fn get<Q: Query>(&self, view: &View<'_>, query: &Q) -> Arc<Q::Value> {
         let node = self.graph.borrow_mut().query_node(query);
         self.refresh(view, node);
-        self.note(node);
+        self.record(node);
         let value = self.graph.borrow().value(node);
         match value.and_then(|value| value.downcast::<Q::Value>().ok()) {
             Some(value) => value,
@@ -157,15 +158,16 @@ impl Memo {
         }
     }
 
-    /// Notes that the query that runs now has read an input.
-    pub(crate) fn note_input(&self, input: Input) {
+    /// Records an input as a dependency of the running query.
+    pub(crate) fn record_input(&self, input: Input) {
         if !self.reads.borrow().is_empty() {
             let node = self.graph.borrow_mut().input_node(input);
-            self.note(node);
+            self.record(node);
         }
     }
 
-    /// Keeps a query's answer though no other query reads it, and names it in [`Memo::invalidate`].
+    /// Keeps a query's result even if no other query reads it. [`Memo::invalidate`] returns it when it may be
+    /// stale.
     pub(crate) fn pin<Q: Query>(&self, query: &Q) -> NodeId {
         let mut graph = self.graph.borrow_mut();
         let node = graph.query_node(query);
@@ -183,50 +185,50 @@ impl Memo {
         self.graph.borrow_mut().unpin(node);
     }
 
-    /// The query that runs now no longer reads this one.
+    /// Removes `query` from the dependencies of the running query.
     pub(crate) fn forget<Q: Query>(&self, query: &Q) {
         if let Some(reads) = self.reads.borrow().last() {
             let mut graph = self.graph.borrow_mut();
             let read = graph.query_node(query);
-            graph.leave(reads.reader, read);
+            graph.remove_reader(reads.reader, read);
         }
     }
 
-    /// Marks what changes of the store may have made stale; answers with the pinned queries among it.
+    /// Marks the queries that store changes may have made stale, and returns the pinned ones among them.
     pub(crate) fn invalidate(&self, view: &View<'_>, changes: &ChangeSet) -> Vec<NodeId> {
         self.graph.borrow_mut().invalidate(changes);
-        let next_dam = || self.graph.borrow_mut().next_dam();
-        while let Some(dam) = next_dam() {
-            self.refresh(view, dam);
+        let next_barrier = || self.graph.borrow_mut().next_barrier();
+        while let Some(barrier) = next_barrier() {
+            self.refresh(view, barrier);
         }
         self.graph.borrow_mut().take_stale()
     }
 
-    /// Forgets what no pinned query reads any longer.
+    /// Drops the results that no pinned query depends on.
     pub(crate) fn collect(&self) {
         self.graph.borrow_mut().collect();
     }
 
-    /// How many times a query has run.
+    /// The total number of query executions.
     pub(crate) fn runs(&self) -> u64 {
         self.runs.get()
     }
 
-    fn note(&self, node: NodeId) {
+    fn record(&self, node: NodeId) {
         if let Some(reads) = self.reads.borrow_mut().last_mut() {
             reads.nodes.push(node);
         }
     }
 
     fn refresh(&self, view: &View<'_>, node: NodeId) {
-        let (suspects, revises) = self.graph.borrow_mut().take_suspects(node);
-        for suspect in suspects {
+        let (maybe_dirty, revises) = self.graph.borrow_mut().take_maybe_dirty(node);
+        for dependency in maybe_dirty {
             if self.graph.borrow().is_dirty(node) && !revises {
                 break;
             }
-            self.refresh(view, suspect);
+            self.refresh(view, dependency);
         }
-        if self.graph.borrow_mut().settle(node) {
+        if self.graph.borrow_mut().try_mark_clean(node) {
             return;
         }
         let Some(query) = self.graph.borrow().query(node) else { return };
@@ -241,7 +243,7 @@ impl Memo {
         graph.replace_reads(node, &reads);
     }
 
-    /// Answers a query from its old answer, where that can be done.
+    /// Updates a query's result incrementally. Returns false if it must be recomputed.
     fn revise(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn Erased>) -> bool {
         let Some(old) = self.graph.borrow().value(node) else { return false };
         let Some(changed) = self.graph.borrow_mut().take_changes(node) else { return false };
@@ -254,7 +256,7 @@ impl Memo {
         true
     }
 
-    /// What a run of a query comes to, and what it has read: sorted, and each once.
+    /// Runs a query and returns its result and its reads, sorted and without duplicates.
     fn reading<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
         self.reads.borrow_mut().push(Reads { reader, nodes: Vec::new() });
         let value = run();
@@ -302,7 +304,7 @@ mod tests {
         }
     }
 
-    /// The second one's generation, as long as the first one's is 1.
+    /// The second object's generation, while the first one's is 1.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     struct Guarded(ObjectKey, ObjectKey);
 
@@ -323,7 +325,7 @@ mod tests {
         Change::Put(admit(object).object.expect("admitted"))
     }
 
-    /// A query's answer after changes, and how many queries ran for it.
+    /// A query's result after changes, and how many queries ran to compute it.
     fn ask<Q: Query>(memo: &Memo, store: &Store, query: &Q, changes: &ChangeSet) -> (Arc<Q::Value>, u64) {
         memo.invalidate(&View::new(store, &Engine::native_from_files(), memo), changes);
         let before = memo.runs();
@@ -336,7 +338,7 @@ mod tests {
         ObjectKey::new(Kind::Namespace, "", name)
     }
 
-    /// A query runs again if and only if something that it read has changed, and what nobody reads is dropped.
+    /// A query runs again if and only if a dependency has changed, and unread results are dropped.
     #[test]
     fn only_what_changed_runs_again() {
         let (memo, mut store) = (Memo::default(), Store::new());
@@ -366,7 +368,7 @@ mod tests {
         );
     }
 
-    /// A query that has to run again decides anew what it reads: what it used to read is not asked beforehand.
+    /// A dirty query discovers its dependencies again. Its old ones are not refreshed first.
     #[test]
     fn what_is_no_longer_read_does_not_run() {
         let (memo, mut store) = (Memo::default(), Store::new());

@@ -1,4 +1,4 @@
-//! Namespaces by label.
+//! Selects namespaces by name or label.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,42 +13,48 @@ use crate::view::View;
 /// The label that every namespace has, with its name.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Which namespaces something may come from.
+/// The namespaces from which objects may attach.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Allowed {
+pub(crate) enum AllowedNamespaces {
     All,
     Namespace(Arc<str>),
     Selected(LabelSelector),
     None,
 }
 
-impl Allowed {
-    /// Reads `from` and `selector`. A selector beside another choice is ignored; `Selector` without one, or with
-    /// one that means nothing, selects nothing.
-    pub(crate) fn read(from: &FromNamespaces, selector: Option<&LabelSelector>, own: &Arc<str>) -> Allowed {
+impl AllowedNamespaces {
+    /// Parses `from` and `selector`. The selector is ignored unless `from` is `Selector`. A missing or invalid
+    /// selector selects nothing.
+    pub(crate) fn read(
+        from: &FromNamespaces,
+        selector: Option<&LabelSelector>,
+        own: &Arc<str>,
+    ) -> AllowedNamespaces {
         match from {
-            FromNamespaces::All => Allowed::All,
-            FromNamespaces::Same => Allowed::Namespace(Arc::clone(own)),
-            FromNamespaces::Selector => selector.cloned().map_or(Allowed::None, Allowed::Selected),
-            FromNamespaces::None | FromNamespaces::Other(_) => Allowed::None,
+            FromNamespaces::All => AllowedNamespaces::All,
+            FromNamespaces::Same => AllowedNamespaces::Namespace(Arc::clone(own)),
+            FromNamespaces::Selector => {
+                selector.cloned().map_or(AllowedNamespaces::None, AllowedNamespaces::Selected)
+            }
+            FromNamespaces::None | FromNamespaces::Other(_) => AllowedNamespaces::None,
         }
     }
 
     pub(crate) fn admits(&self, view: &View<'_>, namespace: &Arc<str>) -> bool {
         match self {
-            Allowed::All => true,
-            Allowed::Namespace(only) => only == namespace,
-            Allowed::Selected(selector) => {
+            AllowedNamespaces::All => true,
+            AllowedNamespaces::Namespace(only) => only == namespace,
+            AllowedNamespaces::Selected(selector) => {
                 let labels = view.get(&Labels { namespace: Arc::clone(namespace) });
-                selector.matches(&labels).unwrap_or(false) // one that means nothing
+                selector.matches(&labels).unwrap_or(false) // an invalid selector
             }
-            Allowed::None => false,
+            AllowedNamespaces::None => false,
         }
     }
 }
 
-/// Why a choice of namespaces selects nothing though it was meant to.
-pub(crate) fn selector_fault(from: &FromNamespaces, selector: Option<&LabelSelector>) -> Option<String> {
+/// Why `from: Selector` selects nothing, if its selector is missing or invalid.
+pub(crate) fn selector_error(from: &FromNamespaces, selector: Option<&LabelSelector>) -> Option<String> {
     match (from, selector) {
         (FromNamespaces::Selector, None) => {
             Some("from: Selector without a selector selects nothing".to_owned())
@@ -60,7 +66,7 @@ pub(crate) fn selector_fault(from: &FromNamespaces, selector: Option<&LabelSelec
     }
 }
 
-/// The labels of a namespace. One that no object describes exists, with its name as its only label.
+/// The labels of a namespace. A namespace without an object is treated as existing, with only its name label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Labels {
     namespace: Arc<str>,

@@ -1,4 +1,4 @@
-//! What is said about an object.
+//! The status and diagnostics of an object.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -22,16 +22,16 @@ pub enum Status {
     Gateway(GatewayStatus),
     /// Of a ListenerSet.
     ListenerSet(ListenerSetStatus),
-    /// Of a route of any kind: an entry for each parent of ours.
+    /// Of a route of any kind, with an entry for each managed parent.
     Route(RouteStatus),
-    /// Of a policy: an entry for each Gateway of ours that it concerns.
+    /// Of a policy, with an entry for each managed ancestor.
     Policy(PolicyStatus),
-    /// Of an EnvoyProxy: an entry for each GatewayClass and Gateway of ours that uses it. One without conditions is
-    /// of what does so no longer, and is to go.
+    /// Of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it. An entry without
+    /// conditions is stale and must be removed.
     EnvoyProxy(EnvoyProxyStatus),
 }
 
-/// What is said about an object.
+/// The status and diagnostics of an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) status: Option<Arc<Status>>,
@@ -51,7 +51,7 @@ impl Outcome {
     }
 }
 
-/// The status, in the memory of an equal one if that was lately made: what is said of the routes of a parent is mostly the same.
+/// Interns recent route statuses, because the routes of one parent mostly have equal ones.
 fn shared(status: Status) -> Arc<Status> {
     const REMEMBERED: usize = 8;
     thread_local! {

@@ -22,7 +22,7 @@ use crate::view::View;
 /// Estimated bytes that counted repetitions may add to the large regular expressions of all routes together.
 pub const PATTERN_BUDGET_BYTES: usize = 128 << 20;
 
-/// What one expression is charged at most: compiling stops at its own size limit.
+/// The most that one expression is charged, since compilation stops at its own size limit.
 const MAX_CHARGE: usize = 4 * Pattern::MAX_BYTES;
 
 /// What an expression costs, if it is large.
@@ -44,8 +44,8 @@ impl<'a> PatternCompiler<'a> {
         Self { view, route, replaced: RefCell::default() }
     }
 
-    /// The pattern of an expression, or why it has none. One that is too large or over the budget becomes a cheap
-    /// superset, so that its requests do not fall through to another rule; [`Self::findings`] then fails the rule.
+    /// Compiles an expression. One that is too large or over the budget becomes a cheap superset, so that its
+    /// requests do not fall through to another rule; [`Self::findings`] then fails the rule.
     pub(crate) fn compile(&self, text: &str) -> Result<Pattern, String> {
         let describe = |error: &PatternError| format!("regular expression {text:?}: {error}");
         let reason = if charge(text).is_some() && !*self.view.get(&IsWithinBudget(self.route.clone())) {
@@ -64,15 +64,14 @@ impl<'a> PatternCompiler<'a> {
         Ok(superset)
     }
 
-    /// What makes the rule at this path invalid although its matches were read: the first replaced expression.
+    /// The first replaced expression, which makes the rule invalid although its matches were resolved.
     pub(crate) fn findings(self, rule: &FieldPath) -> Option<Finding> {
         let (cause, message) = self.replaced.into_inner().into_iter().next()?;
         Some(Finding::new(cause, rule.field("matches"), message))
     }
 }
 
-/// Whether the large expressions of a route are compiled. Keeps a change of the budget from the routes that it does not
-/// concern.
+/// Whether the large expressions of a route are compiled. This query shields unaffected routes from budget changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsWithinBudget(ObjectKey);
 
@@ -84,20 +83,20 @@ impl Query for IsWithinBudget {
     }
 }
 
-/// The large expressions of a route; none if it has none.
+/// The cost of a route's large expressions. `None` if it has none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct DemandOf(ObjectKey);
+struct PatternCostOf(ObjectKey);
 
 #[derive(Debug, PartialEq)]
-struct Demand {
+struct PatternCost {
     age: Age,
     charges: BTreeMap<Arc<str>, usize>,
 }
 
-impl Query for DemandOf {
-    type Value = Option<Demand>;
+impl Query for PatternCostOf {
+    type Value = Option<PatternCost>;
 
-    fn compute(&self, view: &View<'_>) -> Option<Demand> {
+    fn compute(&self, view: &View<'_>) -> Option<PatternCost> {
         let route = view.object(&self.0)?;
         let mut charges = BTreeMap::new();
         each_regular_expression(route, &mut |text| {
@@ -105,7 +104,7 @@ impl Query for DemandOf {
                 charges.extend(charge(text).map(|bytes| (Arc::from(text), bytes)));
             }
         });
-        (!charges.is_empty()).then(|| Demand { age: age(route.metadata()), charges })
+        (!charges.is_empty()).then(|| PatternCost { age: age(route.metadata()), charges })
     }
 }
 
@@ -122,11 +121,11 @@ impl Query for RoutesWithinBudget {
     fn compute(&self, view: &View<'_>) -> BTreeSet<ObjectKey> {
         let keys =
             [Kind::HttpRoute, Kind::GrpcRoute].into_iter().flat_map(|kind| view.with_repetitions(kind));
-        let demands: Vec<_> = keys.map(|key| (view.get(&DemandOf(key.clone())), key)).collect();
-        let mut by_namespace: BTreeMap<&str, Vec<(&ObjectKey, &Demand)>> = BTreeMap::new();
-        for (demand, key) in &demands {
-            if let Some(demand) = &**demand {
-                by_namespace.entry(&key.namespace).or_default().push((key, demand));
+        let costs: Vec<_> = keys.map(|key| (view.get(&PatternCostOf(key.clone())), key)).collect();
+        let mut by_namespace: BTreeMap<&str, Vec<(&ObjectKey, &PatternCost)>> = BTreeMap::new();
+        for (cost, key) in &costs {
+            if let Some(cost) = &**cost {
+                by_namespace.entry(&key.namespace).or_default().push((key, cost));
             }
         }
         let mut namespaces: Vec<_> = by_namespace.into_values().collect();
@@ -140,22 +139,26 @@ impl Query for RoutesWithinBudget {
     }
 }
 
-/// What the routes of a namespace need; an expression that several have counts once.
-fn total(routes: &[(&ObjectKey, &Demand)]) -> usize {
-    let distinct: BTreeMap<_, _> = routes.iter().flat_map(|(_, demand)| &demand.charges).collect();
+/// The total cost of a namespace's routes. An expression used by several counts once.
+fn total(routes: &[(&ObjectKey, &PatternCost)]) -> usize {
+    let distinct: BTreeMap<_, _> = routes.iter().flat_map(|(_, cost)| &cost.charges).collect();
     distinct.into_values().sum()
 }
 
-/// Gives a namespace's share to its routes, the older first and of equally old ones the smaller; returns the bytes used.
-fn grant(mut routes: Vec<(&ObjectKey, &Demand)>, share: usize, within: &mut BTreeSet<ObjectKey>) -> usize {
-    routes.sort_by_cached_key(|(key, demand)| (demand.age, demand.charges.values().sum::<usize>(), *key));
+/// Distributes a namespace's share to its routes, oldest first and then smallest first. Returns the bytes used.
+fn grant(
+    mut routes: Vec<(&ObjectKey, &PatternCost)>,
+    share: usize,
+    within: &mut BTreeSet<ObjectKey>,
+) -> usize {
+    routes.sort_by_cached_key(|(key, cost)| (cost.age, cost.charges.values().sum::<usize>(), *key));
     let (mut used, mut compiled) = (0, BTreeSet::new());
-    for (key, demand) in routes {
-        let new = demand.charges.iter().filter(|(text, _)| !compiled.contains(text));
+    for (key, cost) in routes {
+        let new = cost.charges.iter().filter(|(text, _)| !compiled.contains(text));
         let needed: usize = new.map(|(_, bytes)| bytes).sum();
         if used + needed <= share {
             used += needed;
-            compiled.extend(demand.charges.keys());
+            compiled.extend(cost.charges.keys());
             within.insert(key.clone());
         }
     }

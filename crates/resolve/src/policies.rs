@@ -1,12 +1,26 @@
-//! Envoy Gateway's policies: what they target, and what follows while their settings have no effect.
+//! Policy attachment, shared by BackendTLSPolicy and Envoy Gateway's policies.
 //!
-//! A policy that protects closes its targets: their traffic is refused, never served without it. Any other policy gets
-//! a warning. Precedence plays no part in this, since a narrower policy could not be enforced either.
+//! These modules work for any policy kind: [`targets`] and [`selectors`] (which objects a policy attaches to),
+//! [`precedence`] (which policy wins), [`ancestors`] (its status entries) and [`ancestor_limit`] (what happens when
+//! they do not fit). A kind's own module resolves its settings and conditions, as
+//! [`backend_tls`](crate::backend_tls) does.
+//!
+//! Envoy Gateway's kinds are not enforced yet ([`unenforced`]). One that has a [`protection`] [`blocks`] the traffic of
+//! its targets, and any other gets a warning. Precedence plays no part in that, since a more specific policy could not
+//! be enforced either.
 
-mod closures;
+mod ancestor_limit;
+mod ancestors;
+mod blocks;
+mod precedence;
 mod protection;
-mod status;
+mod selectors;
 mod targets;
+mod unenforced;
 
-pub(crate) use closures::{Closure, of_listener, of_route};
-pub(crate) use status::{outcome, report_closures};
+pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
+pub(crate) use ancestors::reference as ancestor_reference;
+pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
+pub(crate) use precedence::{effective_policy, winner};
+pub(crate) use targets::{Target, misdirected_policy};
+pub(crate) use unenforced::outcome;

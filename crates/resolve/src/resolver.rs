@@ -1,7 +1,7 @@
-//! Resolution as a whole, kept up to date.
+//! The entry points: full resolution and incremental updates.
 
 mod backends;
-mod verdict;
+mod object_result;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,53 +15,53 @@ use portcullis_store::{Bucket, Change, ChangeSet, ReportKey, Store};
 use crate::backends::EndpointsOf;
 use crate::engine::Engine;
 use crate::gateway_classes;
-use crate::gateways::{Governance, GovernanceOf};
+use crate::gateways::{EffectiveEnvoyProxyOf, Governance};
 use crate::listeners::Served;
 use crate::memo::{Memo, NodeId};
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 use backends::Backends;
-use verdict::{Form, SPOKEN_OF, Verdict, VerdictOn};
+use object_result::{Admission, ObjectResult, ObjectResultOf, REPORTED_KINDS};
 
-/// What a store's objects come to.
+/// The result of resolving a store.
 #[derive(Clone, Debug, Default)]
 pub struct Resolved {
     /// What is served.
     pub model: Arc<Model>,
-    /// The status of each object that we say something about.
+    /// The status of each object that we manage.
     pub statuses: BTreeMap<ObjectKey, Arc<Status>>,
-    /// What was found about each object, the gravest not necessarily first. Objects without findings are absent.
+    /// The diagnostics of each object, not sorted by severity. Objects without any are absent.
     pub diagnostics: BTreeMap<ObjectKey, Arc<[Diagnostic]>>,
 }
 
 /// What an update changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changed {
-    /// Whether the model is another than before.
+    /// Whether the model changed.
     pub model: bool,
-    /// Objects whose status or findings are others than before, those that are gone included.
+    /// Objects whose status or diagnostics changed, including deleted ones.
     pub objects: BTreeSet<ObjectKey>,
 }
 
-/// Resolution that follows a store.
+/// Resolves a store and keeps the result up to date incrementally.
 pub struct Resolver {
     engine: Engine,
     memo: Memo,
-    by_object: HashMap<ObjectKey, Adopted, FixedState>,
+    by_object: HashMap<ObjectKey, Tracked, FixedState>,
     by_endpoints: HashMap<EndpointsKey, NodeId, FixedState>,
     backends: Backends,
     resolved: Resolved,
 }
 
-/// An object that is asked about.
-struct Adopted {
-    form: Form,
+/// An object whose result is kept up to date.
+struct Tracked {
+    admission: Admission,
     node: NodeId,
-    /// The one that is in effect.
-    verdict: Option<Arc<Verdict>>,
+    /// Its current result.
+    result: Option<Arc<ObjectResult>>,
 }
 
-/// Resolves a store from nothing.
+/// Resolves a store from scratch.
 #[must_use]
 pub fn resolve(store: &Store, engine: &Engine) -> Resolved {
     Resolver::new(engine.clone(), store).resolved
@@ -80,13 +80,15 @@ impl Resolver {
             resolved: Resolved::default(),
         };
         let mut stale = vec![resolver.memo.pin(&Served)];
-        for kind in SPOKEN_OF {
+        for kind in REPORTED_KINDS {
             for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
-                stale.push(resolver.adopt(key, Form::Read));
+                stale.push(resolver.track(key, Admission::Admitted));
             }
         }
-        for key in store.refusals().filter(|key| store.get(key).is_none() && SPOKEN_OF.contains(&key.kind)) {
-            stale.push(resolver.adopt(key, Form::Refused));
+        for key in
+            store.refusals().filter(|key| store.get(key).is_none() && REPORTED_KINDS.contains(&key.kind))
+        {
+            stale.push(resolver.track(key, Admission::Rejected));
         }
         resolver.refresh(store, stale, Changed::default());
         resolver
@@ -98,38 +100,38 @@ impl Resolver {
         &self.engine
     }
 
-    /// What the store's objects come to.
+    /// The current result.
     #[must_use]
     pub fn resolved(&self) -> &Resolved {
         &self.resolved
     }
 
-    /// What governs the fleet of a Gateway of ours, in the store that was resolved last; nothing where engines share the
-    /// network of one machine.
+    /// The effective EnvoyProxy of a managed Gateway's fleet. `store` must be the one last resolved. `None` if the
+    /// engine does not run in fleets.
     #[must_use]
     pub fn governance(&self, store: &Store, gateway: &ObjectKey) -> Option<Governance> {
         let view = View::new(store, &self.engine, &self.memo);
-        let governance = view.get(&GovernanceOf { gateway: gateway.clone() });
+        let governance = view.get(&EffectiveEnvoyProxyOf { gateway: gateway.clone() });
         (*governance).clone()
     }
 
-    /// The reports that keep each GatewayClass's parameters while they can be used, so that its Gateways keep these
-    /// settings when an edit breaks them. Apply them to the store after an [update](Resolver::update) with `changes`.
+    /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings
+    /// when an edit breaks them. Apply them to the store after an [update](Resolver::update) with `changes`.
     #[must_use]
     pub fn last_good_parameters(&self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         let view = View::new(store, &self.engine, &self.memo);
         gateway_classes::last_good_parameters(&view, changes)
     }
 
-    /// How many queries have run since the beginning: what changes cost, whatever the machine.
+    /// The total number of query executions: a machine-independent measure of what changes cost.
     #[must_use]
     pub fn runs(&self) -> u64 {
         self.memo.runs()
     }
 
-    /// Follows a change of the store: the result is that of [`resolve`] on the store as it is now.
+    /// Applies store changes. The result equals that of [`resolve`] on the current store.
     ///
-    /// `changes` must be all that [`Store::apply`] has told since the last call, merged.
+    /// `changes` must be the union of all that [`Store::apply`] has returned since the last call.
     pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
         let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
@@ -138,31 +140,33 @@ impl Resolver {
             _ => None,
         });
         let mut keys: Vec<&ObjectKey> =
-            changes.objects.iter().chain(refusals).filter(|key| SPOKEN_OF.contains(&key.kind)).collect();
-        // Neighbours by namespace and name tend to have equal statuses, which are shared if they are made in a row.
+            changes.objects.iter().chain(refusals).filter(|key| REPORTED_KINDS.contains(&key.kind)).collect();
+        // Objects that sort together tend to have equal statuses, which are interned if they are built
+        // consecutively.
         keys.sort_unstable();
         for key in keys {
-            let (before, now) = (self.by_object.get(key).map(|adopted| adopted.form), Form::of(store, key));
+            let (before, now) =
+                (self.by_object.get(key).map(|tracked| tracked.admission), Admission::of(store, key));
             if before != now {
-                self.abandon(key, &mut changed);
-                stale.extend(now.map(|form| self.adopt(key, form)));
+                self.untrack(key, &mut changed);
+                stale.extend(now.map(|admission| self.track(key, admission)));
             }
         }
         self.refresh(store, stale, changed)
     }
 
-    /// Begins to ask about an object.
-    fn adopt(&mut self, key: &ObjectKey, form: Form) -> NodeId {
-        let node = self.memo.pin(&VerdictOn { key: key.clone(), form });
-        self.by_object.insert(key.clone(), Adopted { form, node, verdict: None });
+    /// Starts tracking an object.
+    fn track(&mut self, key: &ObjectKey, admission: Admission) -> NodeId {
+        let node = self.memo.pin(&ObjectResultOf { key: key.clone(), admission });
+        self.by_object.insert(key.clone(), Tracked { admission, node, result: None });
         node
     }
 
-    /// Stops asking about an object that is gone.
-    fn abandon(&mut self, key: &ObjectKey, changed: &mut Changed) {
-        let Some(Adopted { node, verdict, .. }) = self.by_object.remove(key) else { return };
+    /// Stops tracking an object.
+    fn untrack(&mut self, key: &ObjectKey, changed: &mut Changed) {
+        let Some(Tracked { node, result, .. }) = self.by_object.remove(key) else { return };
         self.memo.unpin(node);
-        self.backends.exchange(verdict.as_ref().map_or(&[], |old| &old.clusters), &[]);
+        self.backends.replace_clusters(result.as_ref().map_or(&[], |old| &old.clusters), &[]);
         let status = self.resolved.statuses.remove(key).is_some();
         if self.resolved.diagnostics.remove(key).is_some() || status {
             changed.objects.insert(key.clone());
@@ -173,9 +177,9 @@ impl Resolver {
         let mut ports = None;
         for node in stale {
             let view = View::new(store, &self.engine, &self.memo);
-            if let Some(query) = self.memo.pinned::<VerdictOn>(node) {
-                let verdict = view.get(&query);
-                self.enact(query.key, &verdict, &mut changed);
+            if let Some(query) = self.memo.pinned::<ObjectResultOf>(node) {
+                let result = view.get(&query);
+                self.apply_result(query.key, &result, &mut changed);
             } else if let Some(query) = self.memo.pinned::<EndpointsOf>(node) {
                 self.backends.set_endpoints(&view.get(&query));
             } else if let Some(query) = self.memo.pinned::<Served>(node) {
@@ -196,20 +200,20 @@ impl Resolver {
         changed
     }
 
-    fn enact(&mut self, key: ObjectKey, verdict: &Arc<Verdict>, changed: &mut Changed) {
-        let Some(adopted) = self.by_object.get_mut(&key) else { return };
-        let old = adopted.verdict.replace(Arc::clone(verdict));
-        if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, verdict)) {
+    fn apply_result(&mut self, key: ObjectKey, result: &Arc<ObjectResult>, changed: &mut Changed) {
+        let Some(tracked) = self.by_object.get_mut(&key) else { return };
+        let old = tracked.result.replace(Arc::clone(result));
+        if old.as_ref().is_some_and(|old| Arc::ptr_eq(old, result)) {
             return;
         }
-        self.backends.exchange(old.as_ref().map_or(&[], |old| &old.clusters), &verdict.clusters);
-        self.say(&key, &verdict.outcome);
-        if old.is_none_or(|old| old.outcome != verdict.outcome) {
+        self.backends.replace_clusters(old.as_ref().map_or(&[], |old| &old.clusters), &result.clusters);
+        self.record_outcome(&key, &result.outcome);
+        if old.is_none_or(|old| old.outcome != result.outcome) {
             changed.objects.insert(key);
         }
     }
 
-    fn say(&mut self, key: &ObjectKey, outcome: &Outcome) {
+    fn record_outcome(&mut self, key: &ObjectKey, outcome: &Outcome) {
         match &outcome.status {
             Some(status) => self.resolved.statuses.insert(key.clone(), Arc::clone(status)),
             None => self.resolved.statuses.remove(key),
@@ -220,15 +224,15 @@ impl Resolver {
         };
     }
 
-    /// Asks for the endpoints of clusters that are new, and no longer for those of clusters that are gone.
+    /// Starts tracking the endpoints of new clusters, and stops tracking those of removed ones.
     fn follow_endpoints(&mut self, store: &Store) {
-        let turnover = self.backends.take_turnover();
-        for key in turnover.gone {
+        let endpoint_changes = self.backends.take_endpoint_changes();
+        for key in endpoint_changes.gone {
             if let Some(node) = self.by_endpoints.remove(&key) {
                 self.memo.unpin(node);
             }
         }
-        for key in turnover.new {
+        for key in endpoint_changes.new {
             let query = EndpointsOf { key: key.clone() };
             let node = self.memo.pin(&query);
             let endpoints = View::new(store, &self.engine, &self.memo).get(&query);

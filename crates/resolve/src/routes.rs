@@ -1,12 +1,12 @@
-//! Routes of every kind: what they have in common, and where what they mean differs.
+//! Resolution and status common to all route kinds.
 
-mod closed;
+mod blocked;
 mod common;
-mod meaning;
+mod resolved;
 mod status;
 mod unserved;
 
-pub(crate) use closed::Closed;
-pub(crate) use common::Common;
-pub(crate) use meaning::{Meaning, RouteMeaning, ServedRoute, clusters, verdict};
+pub(crate) use blocked::Blocked;
+pub(crate) use common::CommonRouteSpec;
+pub(crate) use resolved::{ResolvedRoute, ResolvedRouteOf, ServedRoute, clusters, summarize_rule_errors};
 pub(crate) use status::outcome;

@@ -10,8 +10,8 @@ use crate::outcome::Status;
 /// The longest message, in bytes. The API's `maxLength` for `Condition.message` is this many characters.
 pub const MAX_MESSAGE_BYTES: usize = 32_768;
 
-/// The most that all messages of one status hold together, in bytes. etcd stores objects of up to 1.5 MiB, JSON writes
-/// some bytes as six, and the spec and other controllers' entries need room too.
+/// The limit for all messages of one status together, in bytes. etcd stores objects of up to 1.5 MiB, JSON escapes
+/// some bytes as six, and the spec and other controllers' entries need space too.
 pub const MAX_STATUS_MESSAGE_BYTES: usize = 128 << 10;
 
 /// What a truncated message ends in.

@@ -1,4 +1,5 @@
-//! `tls.options` of a listener, and `options` of a policy for backends: TLS versions, suites, curves, signature schemes and ALPN.
+//! Parses a listener's `tls.options` and a BackendTLSPolicy's `options`: TLS versions, cipher suites, curves,
+//! signature schemes and ALPN.
 
 mod names;
 pub(crate) mod of_backend;
@@ -16,20 +17,20 @@ use crate::engine::Capabilities;
 use crate::listeners::Protocol;
 use names::{Known, Version, version};
 
-/// The prefixes whose options we know; both mean the same.
+/// The option prefixes that we recognise. They are equivalent.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
 
-/// What a listener's options come to.
+/// Parsed TLS options.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Options {
     pub(crate) options: TlsOptions,
-    /// Known values that the engine lacks and that were left out.
+    /// Valid values that the engine does not support. They are ignored.
     pub(crate) dropped: Vec<Dropped>,
-    /// Keys of other domains, which mean nothing to us.
+    /// Keys of other implementations. They are ignored.
     pub(crate) foreign: Vec<Arc<str>>,
 }
 
-/// A value that was left out.
+/// An ignored value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Dropped {
     /// The key as written.
@@ -43,10 +44,10 @@ impl fmt::Display for Dropped {
     }
 }
 
-/// An option that refuses the listener.
+/// An invalid option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {why}")]
-pub(crate) struct OptionFault {
+pub(crate) struct OptionError {
     /// The key as written.
     pub(crate) key: Arc<str>,
     /// What is wrong, with the value.
@@ -55,21 +56,22 @@ pub(crate) struct OptionFault {
 
 /// Reads the options of a listener.
 ///
-/// Keys under `portcullis.dev/` and `microgateway.airlock.com/` are ours, un-prefixed ones are reserved for
-/// the Gateway API (`ListenerTLSConfig.options`), others are somebody else's. Every fault is found.
+/// Keys under `portcullis.dev/` and `microgateway.airlock.com/` are ours. Keys without a prefix are reserved for
+/// the Gateway API (`ListenerTLSConfig.options`), and others belong to other implementations. All errors are
+/// reported.
 pub(crate) fn parse(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     protocol: Protocol,
     engine: &Capabilities,
-) -> Result<Options, Vec<OptionFault>> {
+) -> Result<Options, Vec<OptionError>> {
     read(raw, &names::OPTIONS, protocol, engine)
 }
 
-/// Reads the options of a policy for backends, under the same keys; which protocols are offered is up to the routes.
+/// Reads the options of a BackendTLSPolicy. The keys are the same except for ALPN, which the route determines.
 pub(crate) fn parse_for_backends(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     engine: &Capabilities,
-) -> Result<Options, Vec<OptionFault>> {
+) -> Result<Options, Vec<OptionError>> {
     read(raw, &names::OPTIONS_FOR_BACKENDS, Protocol::Https, engine)
 }
 
@@ -78,43 +80,44 @@ fn read(
     known: &[&str],
     protocol: Protocol,
     engine: &Capabilities,
-) -> Result<Options, Vec<OptionFault>> {
-    let mut reading = Reading { engine, faults: Vec::new(), dropped: Vec::new() };
-    let mut ours: BTreeMap<&str, (&Arc<str>, &Arc<str>)> = BTreeMap::new();
+) -> Result<Options, Vec<OptionError>> {
+    let mut parser = Parser { engine, errors: Vec::new(), dropped: Vec::new() };
+    let mut known_options: BTreeMap<&str, (&Arc<str>, &Arc<str>)> = BTreeMap::new();
     let mut foreign = Vec::new();
     for (key, value) in raw {
         match PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)) {
             Some(name) if !known.contains(&name) => {
-                reading.fault(key, format!("there is no such option (value {value:?})"));
+                parser.error(key, format!("unknown option (value {value:?})"));
             }
-            Some(name) => match ours.insert(name, (key, value)) {
+            Some(name) => match known_options.insert(name, (key, value)) {
                 Some((other, earlier)) if items(earlier) != items(value) => {
-                    reading.fault(key, format!("{value:?} contradicts {earlier:?} of {other}"));
+                    parser.error(key, format!("{value:?} contradicts {earlier:?} of {other}"));
                 }
                 _ => {}
             },
             None if is_misspelt(key) => {
-                reading.fault(key, format!("the prefix is misspelt (value {value:?})"));
+                parser.error(key, format!("the prefix is misspelt (value {value:?})"));
             }
             None if key.contains('/') => foreign.push(Arc::clone(key)),
-            None => reading.fault(key, format!("a key without a prefix is reserved (value {value:?})")),
+            None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
     }
-    let options = reading.options(&ours, protocol);
-    if reading.faults.is_empty() {
-        Ok(Options { options, dropped: reading.dropped, foreign })
+    let options = parser.options(&known_options, protocol);
+    if parser.errors.is_empty() {
+        Ok(Options { options, dropped: parser.dropped, foreign })
     } else {
-        Err(reading.faults)
+        Err(parser.errors)
     }
 }
 
-/// Whether a key sets the lowest TLS version, or was meant to.
-pub(crate) fn is_floor(key: &str) -> bool {
+/// Whether a key sets the minimum TLS version, or is a typo of that key.
+pub(crate) fn is_min_version(key: &str) -> bool {
     let name = key.rsplit('/').next().unwrap_or(key);
     nearest_within(4, name, ["minimumVersion"].into_iter()).is_some()
 }
 
-/// Whether a key's prefix is nearly one of ours. Taking it for another implementation's could drop a TLS floor.
+/// Whether a key's prefix is a typo of one of ours. Treating it as another implementation's could drop a minimum
+/// TLS version.
 fn is_misspelt(key: &str) -> bool {
     let prefix = key.split_inclusive('/').next().filter(|prefix| prefix.ends_with('/'));
     prefix.is_some_and(|prefix| nearest_within(2, prefix, PREFIXES.into_iter()).is_some())
@@ -124,65 +127,69 @@ fn items(value: &str) -> Vec<&str> {
     value.split(',').map(str::trim).collect()
 }
 
-struct Reading<'a> {
+struct Parser<'a> {
     engine: &'a Capabilities,
-    faults: Vec<OptionFault>,
+    errors: Vec<OptionError>,
     dropped: Vec<Dropped>,
 }
 
-type Ours<'a> = BTreeMap<&'a str, (&'a Arc<str>, &'a Arc<str>)>;
+type KnownOptions<'a> = BTreeMap<&'a str, (&'a Arc<str>, &'a Arc<str>)>;
 
-impl Reading<'_> {
-    fn fault(&mut self, key: &Arc<str>, why: String) {
-        self.faults.push(OptionFault { key: Arc::clone(key), why });
+impl Parser<'_> {
+    fn error(&mut self, key: &Arc<str>, why: String) {
+        self.errors.push(OptionError { key: Arc::clone(key), why });
     }
 
-    fn options(&mut self, ours: &Ours<'_>, protocol: Protocol) -> TlsOptions {
+    fn options(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> TlsOptions {
         let defaults = TlsOptions::default();
         let engine = self.engine;
-        let (min_version, max_version) = self.versions(ours, protocol);
+        let (min_version, max_version) = self.versions(known_options, protocol);
         let alpn = |value: &Alpn| matches!(value, Alpn::H2 | Alpn::Http11);
-        // What a TLS listener's backends speak is not ours to offer.
+        // A TLS listener offers no ALPN by default, because its backends' protocol is unknown.
         let default_alpn = if protocol == Protocol::Tls { Vec::new() } else { defaults.alpn };
         TlsOptions {
-            alpn: self.list(ours, names::ALPN, default_alpn, alpn),
+            alpn: self.list(known_options, names::ALPN, default_alpn, alpn),
             min_version,
             max_version,
-            cipher_suites: self.list(ours, names::CIPHERS, defaults.cipher_suites, |suite| {
+            cipher_suites: self.list(known_options, names::CIPHERS, defaults.cipher_suites, |suite| {
                 engine.cipher_suites.contains(suite)
             }),
-            curves: self.list(ours, names::CURVES, defaults.curves, |curve| engine.curves.contains(curve)),
-            signature_schemes: self.list(ours, names::SIGNATURES, defaults.signature_schemes, |scheme| {
-                engine.signature_schemes.contains(scheme)
-            }),
+            curves: self
+                .list(known_options, names::CURVES, defaults.curves, |curve| engine.curves.contains(curve)),
+            signature_schemes: self.list(
+                known_options,
+                names::SIGNATURES,
+                defaults.signature_schemes,
+                |scheme| engine.signature_schemes.contains(scheme),
+            ),
         }
     }
 
-    /// A list of names in order, without what the engine lacks.
+    /// Parses a comma-separated list in order, dropping values that the engine does not support.
     fn list<T: Known>(
         &mut self,
-        ours: &Ours<'_>,
+        known_options: &KnownOptions<'_>,
         option: &str,
         default: Vec<T>,
         served: impl Fn(&T) -> bool,
     ) -> Vec<T> {
-        let Some((key, value)) = ours.get(option).copied() else {
+        let Some((key, value)) = known_options.get(option).copied() else {
             return default;
         };
         let mut seen = Vec::new();
         let mut values = Vec::new();
-        let faults = self.faults.len();
+        let errors = self.errors.len();
         for item in items(value) {
             if item.is_empty() {
-                self.fault(key, format!("an item of {value:?} is empty"));
+                self.error(key, format!("an item of {value:?} is empty"));
             } else if seen.contains(&item) {
-                self.fault(key, format!("{item:?} is repeated"));
+                self.error(key, format!("{item:?} is repeated"));
             } else if let Some(parsed) = T::parse(item) {
                 values.push(parsed);
-            } else if T::lacking(item) {
+            } else if T::is_unsupported(item) {
                 self.dropped.push(Dropped { key: Arc::clone(key), value: item.into() });
             } else {
-                self.fault(key, format!("{item:?} is unknown"));
+                self.error(key, format!("{item:?} is unknown"));
             }
             seen.push(item);
         }
@@ -194,26 +201,26 @@ impl Reading<'_> {
             }
             kept
         });
-        if values.is_empty() && self.faults.len() == faults {
-            self.fault(key, format!("nothing of {value:?} can be served"));
+        if values.is_empty() && self.errors.len() == errors {
+            self.error(key, format!("none of {value:?} is supported"));
         }
         values
     }
 
-    fn versions(&mut self, ours: &Ours<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
-        let max = self.version(ours, names::MAXIMUM);
-        let min = self.version(ours, names::MINIMUM);
-        let (max_key, min_key) = (ours.get(names::MAXIMUM), ours.get(names::MINIMUM));
+    fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
+        let max = self.version(known_options, names::MAXIMUM);
+        let min = self.version(known_options, names::MINIMUM);
+        let (max_key, min_key) = (known_options.get(names::MAXIMUM), known_options.get(names::MINIMUM));
         if let (Some(min), Some(max), Some((key, value))) = (min, max, min_key)
             && min > max
         {
-            self.fault(key, format!("{value:?} is above the maximum version"));
+            self.error(key, format!("{value:?} is above the maximum version"));
         }
         if let (Some(max), Some((key, value))) = (max, max_key) {
             if protocol == Protocol::Http3 && max < Version::V1_3 {
-                self.fault(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
+                self.error(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
             } else if max < Version::V1_2 {
-                self.fault(key, format!("{value:?} is below TLSv1_2, the lowest version served"));
+                self.error(key, format!("{value:?} is below TLSv1_2, the lowest supported version"));
             }
         }
         if let (Some(min), Some((key, value))) = (min, min_key)
@@ -224,11 +231,11 @@ impl Reading<'_> {
         (min.map_or(TlsVersion::V1_2, Version::served), max.map_or(TlsVersion::V1_3, Version::served))
     }
 
-    fn version(&mut self, ours: &Ours<'_>, option: &str) -> Option<Version> {
-        let (key, value) = ours.get(option).copied()?;
+    fn version(&mut self, known_options: &KnownOptions<'_>, option: &str) -> Option<Version> {
+        let (key, value) = known_options.get(option).copied()?;
         let found = version(value.trim());
         if found.is_none() {
-            self.fault(key, format!("{value:?} is none of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"));
+            self.error(key, format!("{value:?} is not one of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"));
         }
         found
     }

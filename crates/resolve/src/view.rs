@@ -1,4 +1,4 @@
-//! What queries see: the store, the engine and each other, with every read noted.
+//! The interface through which queries read the store, the engine and other queries. It records every read.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -29,18 +29,20 @@ use crate::memo::{Memo, Query};
 /// Something outside resolution that a query has read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Input {
-    /// An object, or that there is none.
+    /// An object, or its absence.
     Object(ObjectKey),
     /// The members of a bucket.
     Bucket(Bucket),
-    /// What attaches to an object, for a query that is told who came or went ([`Changes`](crate::memo::Changes)).
+    /// The children of an object, for a query that is told which were added or removed
+    /// ([`Changes`](crate::memo::Changes)).
     Children(Bucket),
-    /// What an engine said, or that it said nothing.
+    /// A report from an engine, or its absence.
     Report(ReportKey),
 }
 
 impl Input {
-    /// A refusal counts as a change of its object: every route asks for one, and hardly any has one.
+    /// A rejection counts as a change of its object. That saves a node per route: every route checks for one, and
+    /// few have one.
     pub(crate) fn of_report(report: ReportKey) -> Input {
         match report {
             ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
@@ -74,25 +76,25 @@ impl<'a> View<'a> {
         View { store, engine, memo }
     }
 
-    /// The engine, which never changes and is therefore not noted.
+    /// The engine. It never changes, so the read is not recorded.
     pub(crate) fn engine(&self) -> &'a Engine {
         self.engine
     }
 
-    /// The answer of another query.
+    /// The result of another query.
     pub(crate) fn get<Q: Query>(&self, query: &Q) -> Arc<Q::Value> {
         self.memo.get(self, query)
     }
 
-    /// An object; of a rejected route or ListenerSet the part that is salvaged, which has no backends or routes.
+    /// An object. For a rejected route or ListenerSet, its salvaged part, which has no backends or routes.
     pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
-        self.memo.note_input(Input::Object(key.clone()));
+        self.memo.record_input(Input::Object(key.clone()));
         self.store.get(key).or_else(|| self.store.salvaged(key).filter(|_| !key.kind.is_policy()))
     }
 
     /// The part of a rejected object that says which traffic it covers.
     pub(crate) fn salvaged(&self, key: &ObjectKey) -> Option<&'a Object> {
-        self.memo.note_input(Input::Object(key.clone()));
+        self.memo.record_input(Input::Object(key.clone()));
         self.store.salvaged(key)
     }
 
@@ -116,25 +118,25 @@ impl<'a> View<'a> {
 
     /// Why admission rejects the newest version of an object.
     pub(crate) fn refusal(&self, key: &ObjectKey) -> Option<&'a Refusal> {
-        self.memo.note_input(Input::Object(key.clone()));
+        self.memo.record_input(Input::Object(key.clone()));
         self.store.refused(key)
     }
 
-    /// Why [`View::object`] gives only what is salvaged of an object.
+    /// The rejection of an object, if [`View::object`] returns only its salvaged part.
     pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a Refusal> {
         self.salvaged(key).filter(|_| self.store.get(key).is_none()).and_then(|_| self.store.refused(key))
     }
 
-    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    /// The last valid EnvoyProxy of a GatewayClass.
     pub(crate) fn last_good_parameters(&self, class: &Arc<str>) -> Option<&'a Arc<EnvoyProxy>> {
         let class = ObjectKey::new(Kind::GatewayClass, "", Arc::clone(class));
-        self.memo.note_input(Input::Report(ReportKey::LastGoodParameters(class.clone())));
+        self.memo.record_input(Input::Report(ReportKey::LastGoodParameters(class.clone())));
         self.store.last_good_parameters(&class)
     }
 
     fn bucket(&self, bucket: Bucket) -> Vec<ObjectKey> {
         let keys = self.store.keys(&bucket).cloned().collect();
-        self.memo.note_input(Input::Bucket(bucket));
+        self.memo.record_input(Input::Bucket(bucket));
         keys
     }
 
@@ -145,7 +147,7 @@ impl<'a> View<'a> {
 
     /// Whether there is an object of a kind.
     pub(crate) fn has_any(&self, kind: Kind) -> bool {
-        self.memo.note_input(Input::Bucket(Bucket::all(kind)));
+        self.memo.record_input(Input::Bucket(Bucket::all(kind)));
         self.store.count(&Bucket::all(kind)) > 0
     }
 
@@ -159,12 +161,12 @@ impl<'a> View<'a> {
         self.bucket(Bucket::attached(kind, parent.clone()))
     }
 
-    /// The objects of some kinds that attach to an object, for a query that revises.
+    /// The objects of these kinds that attach to `parent`, for a query that updates incrementally.
     pub(crate) fn children(&self, kinds: &[Kind], parent: &ObjectKey) -> Vec<&'a ObjectKey> {
         let mut children = Vec::new();
         for bucket in kinds.iter().map(|kind| Bucket::attached(*kind, parent.clone())) {
             children.extend(self.store.keys(&bucket));
-            self.memo.note_input(Input::Children(bucket));
+            self.memo.record_input(Input::Children(bucket));
         }
         children
     }
@@ -174,12 +176,12 @@ impl<'a> View<'a> {
         self.store.contains(&Bucket::attached(child.kind, parent.clone()), child)
     }
 
-    /// The query that revises now no longer reads this one.
+    /// Removes `query` from the dependencies of the query that is being updated incrementally.
     pub(crate) fn forget<Q: Query>(&self, query: &Q) {
         self.memo.forget(query);
     }
 
-    /// The objects of a kind that refer to an object otherwise.
+    /// The objects of a kind that refer to an object other than by attaching to it.
     pub(crate) fn referring(&self, kind: Kind, target: &ObjectKey) -> Vec<ObjectKey> {
         self.bucket(Bucket::referring(kind, target.clone()))
     }
@@ -194,8 +196,7 @@ impl<'a> View<'a> {
         self.bucket(Bucket::in_namespace(kind, Arc::clone(namespace)))
     }
 
-    /// How binding an address and port went, by the engines of a fleet or by those that have no other network than this
-    /// machine's.
+    /// The result of binding an address and port, in a fleet or on this machine.
     pub(crate) fn bind_outcome(
         &self,
         fleet: Option<&ObjectKey>,
@@ -208,40 +209,40 @@ impl<'a> View<'a> {
         let point = BindPoint { transport, address: SocketAddr::new(address.ip, address.port) };
         let outcome = match fleet {
             None => {
-                self.memo.note_input(Input::Report(ReportKey::Bind(point)));
+                self.memo.record_input(Input::Report(ReportKey::Bind(point)));
                 self.store.bind(point)
             }
             Some(fleet) => {
-                self.memo.note_input(Input::Report(ReportKey::FleetBind(fleet.clone(), point)));
+                self.memo.record_input(Input::Report(ReportKey::FleetBind(fleet.clone(), point)));
                 self.store.fleet_bind(fleet, point)
             }
         };
         outcome.cloned().or_else(|| self.engine.assume_bound.then_some(BindOutcome::Bound))
     }
 
-    /// What a fleet's Gateways wait for, if anything.
+    /// What a fleet's Gateways are waiting for, if anything.
     pub(crate) fn fleet_awaits(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
-        self.memo.note_input(Input::Report(ReportKey::FleetAwaits(fleet.clone())));
+        self.memo.record_input(Input::Report(ReportKey::FleetAwaits(fleet.clone())));
         self.store.fleet_awaits(fleet)
     }
 
-    /// Where a fleet is reached; nothing while that is not known.
+    /// The external addresses of a fleet. `None` while unknown.
     pub(crate) fn fleet_addresses(&self, fleet: &ObjectKey) -> Option<&'a [PublishedAddress]> {
-        self.memo.note_input(Input::Report(ReportKey::FleetAddresses(fleet.clone())));
+        self.memo.record_input(Input::Report(ReportKey::FleetAddresses(fleet.clone())));
         self.store.fleet_addresses(fleet)
     }
 
-    /// What engines said when they refused what was made of an object.
+    /// The error messages with which engines rejected an object's configuration.
     pub(crate) fn engine_refused(&self, object: &ObjectKey) -> &'a [Arc<str>] {
-        self.memo.note_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
+        self.memo.record_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
         self.store.engine_refused(object)
     }
 
-    /// The addresses of a Gateway that asks for none: those allotted to it, or the engine's own, or every
-    /// address of this machine.
+    /// The addresses of a Gateway that requests none: those assigned to it, else the engine's defaults, else the
+    /// wildcard addresses.
     pub(crate) fn default_addresses(&self, gateway: &ObjectKey) -> Vec<IpAddr> {
-        self.memo.note_input(Input::Report(ReportKey::Allotted(gateway.clone())));
-        self.memo.note_input(Input::Report(ReportKey::DefaultAddresses));
+        self.memo.record_input(Input::Report(ReportKey::Allotted(gateway.clone())));
+        self.memo.record_input(Input::Report(ReportKey::DefaultAddresses));
         let addresses = self.store.allotted(gateway).or_else(|| self.store.default_addresses());
         addresses.map_or_else(
             || vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
@@ -249,39 +250,39 @@ impl<'a> View<'a> {
         )
     }
 
-    /// The addresses that a Gateway's spec names and another Gateway was allotted.
+    /// The addresses that a Gateway requests but that were assigned to another Gateway.
     pub(crate) fn taken(&self, gateway: &ObjectKey) -> &'a [IpAddr] {
-        self.memo.note_input(Input::Report(ReportKey::Taken(gateway.clone())));
+        self.memo.record_input(Input::Report(ReportKey::Taken(gateway.clone())));
         self.store.taken(gateway)
     }
 
-    /// The addresses of a Gateway's own Services in the cluster; none while they are not known.
+    /// The cluster IPs of a Gateway's own Services. `None` while unknown.
     pub(crate) fn in_cluster(&self, gateway: &ObjectKey) -> Option<&'a [IpAddr]> {
-        self.memo.note_input(Input::Report(ReportKey::InCluster(gateway.clone())));
+        self.memo.record_input(Input::Report(ReportKey::InCluster(gateway.clone())));
         self.store.in_cluster(gateway)
     }
 
-    /// Whether objects of a kind can be there at all.
+    /// Whether the cluster serves a kind.
     pub(crate) fn is_served(&self, kind: Kind) -> bool {
-        self.memo.note_input(Input::Report(ReportKey::Unserved));
+        self.memo.record_input(Input::Report(ReportKey::Unserved));
         self.store.is_served(kind)
     }
 
-    /// The entries of a policy's `status.ancestors`, ours among them.
+    /// The current entries of a policy's `status.ancestors`, including ours.
     pub(crate) fn ancestors(&self, policy: &ObjectKey) -> &'a [AncestorEntry] {
-        self.memo.note_input(Input::Report(ReportKey::Ancestors(policy.clone())));
+        self.memo.record_input(Input::Report(ReportKey::Ancestors(policy.clone())));
         self.store.ancestors(policy)
     }
 
-    /// The bundle versions that the cluster's CRDs tell; `None` from files.
+    /// The bundle versions of the cluster's CRDs. `None` for files.
     pub(crate) fn bundle_versions(&self) -> Option<&'a BTreeMap<Kind, Option<Arc<str>>>> {
-        self.memo.note_input(Input::Report(ReportKey::BundleVersions));
+        self.memo.record_input(Input::Report(ReportKey::BundleVersions));
         self.store.bundle_versions()
     }
 
-    /// Where Gateways on the default addresses are reached, unless that is where they are served.
+    /// The external addresses of Gateways on the default addresses, if they differ from the bound ones.
     pub(crate) fn published(&self) -> Option<&'a [PublishedAddress]> {
-        self.memo.note_input(Input::Report(ReportKey::Published));
+        self.memo.record_input(Input::Report(ReportKey::Published));
         self.store.published()
     }
 }

@@ -47,7 +47,7 @@ rows:
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
   envoy fleets: "fleets: what a Deployment is"
 - fields: [filterOrder]
-  native: PC0350
+  native: "tuning: filterOrder reaches the model on the native engine too, and a cycle is InvalidParameters"
   envoy: "tuning: filters are moved by filterOrder one after the other"
 - fields: [geoIP]
   native: PC0353

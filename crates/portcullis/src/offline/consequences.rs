@@ -132,7 +132,7 @@ spec: {parentRefs: [{name: web}]}
         assert_eq!(errors_with("HTTP"), [""; 0]);
         for (written, meant) in [("http", "HTTP"), ("https", "HTTPS"), ("Tls", "TLS"), ("HTTP2", "HTTP")] {
             let expected = format!(
-                "error[PC0320] Gateway/default/web spec.listeners[0].protocol: protocol {written} is not served \
+                "error[PC0320] Gateway/default/web spec.listeners[0].protocol: protocol {written} is not supported \
                  spec.listeners[0].protocol (did you mean {meant}?)"
             );
             assert_eq!(errors_with(written), [expected]);

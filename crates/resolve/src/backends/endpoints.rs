@@ -1,5 +1,5 @@
-//! The instances of backends. They depend on Services, EndpointSlices and Backends alone: a new endpoint is no
-//! new translation.
+//! The endpoints of backends. They depend only on Services, EndpointSlices and Backends, so an endpoint change does
+//! not translate any route again.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl Query for EndpointsOf {
     }
 }
 
-/// Whether an endpoint may be where it is. Names are asked about again once they are resolved.
+/// Whether backends are allowed at this address. DNS names are checked later, after resolution.
 pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
     let scope = &view.engine().upstreams;
     match address {
@@ -54,8 +54,8 @@ pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
     }
 }
 
-/// Headless or not, with or without selector: what the EndpointSlices say; or, where that is wanted, the Service's own
-/// addresses, if it has any.
+/// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
+/// `routingType: Service`, its cluster IPs instead, if it has any.
 fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(service) = view.service(key) else { return Vec::new() };
     if *view.get(&RoutesToServices)
@@ -69,7 +69,7 @@ fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport)
     slices.flat_map(|slice| of_slice(&slice, &service, port, transport)).collect()
 }
 
-/// The addresses at which a cluster spreads requests over the endpoints of a Service. Headless ones have none.
+/// The cluster IPs of a Service. Headless Services have none.
 fn own_addresses(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(spec) = service.spec.as_ref().filter(|_| find_port(service, port, transport).is_some()) else {
         return Vec::new();
@@ -79,7 +79,7 @@ fn own_addresses(service: &Service, port: u16, transport: Transport) -> Vec<Endp
     addresses.map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port)))).collect()
 }
 
-/// Slice ports are found by the name of the Service's port; both may be nameless.
+/// A slice's port is matched to the Service's port by name, which may be empty on both.
 fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(service_port) = find_port(service, port, transport) else { return Vec::new() };
     let name = service_port.name.as_deref().unwrap_or_default();
@@ -104,8 +104,8 @@ fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Tran
     endpoints
 }
 
-/// Source: `EndpointConditions` field documentation: unknown `ready` and `serving` count as true, an unknown
-/// `terminating` as false. One that is neither ready nor terminating serves nothing, whatever it says of serving.
+/// Source: `EndpointConditions` field documentation: unset `ready` and `serving` count as true, unset `terminating`
+/// as false. An endpoint that is neither ready nor terminating gets no traffic, regardless of `serving`.
 fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
     let Some(conditions) = conditions else { return Some(EndpointState::Ready) };
     if conditions.ready.unwrap_or(true) {
@@ -123,7 +123,7 @@ fn of_backend(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     addresses.map(Endpoint::ready).collect()
 }
 
-/// Where an endpoint of a Backend listens, unless its address or port cannot be used.
+/// The address of a Backend's endpoint. `None` if its address or port is invalid.
 pub(crate) fn address(endpoint: &BackendEndpoint) -> Option<EndpointAddress> {
     if let Some(ip) = &endpoint.ip {
         let address = ip.address.as_str().parse().ok()?;

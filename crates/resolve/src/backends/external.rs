@@ -5,8 +5,8 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamProtocol};
 
 use super::endpoints::{address, in_scope};
-use super::{Refusal, Speech, protocols};
-use crate::backend_tls::{BackendTls, OwnTls};
+use super::{RouteProtocol, UnresolvedBackend, protocols};
+use crate::backend_tls::{BackendTls, InlineTlsOf};
 use crate::causes::{
     BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_GUARDED, BACKEND_LOOPBACK,
     BACKEND_NOT_FOUND, BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_VALUE, BACKEND_WSS_NO_EFFECT,
@@ -15,40 +15,44 @@ use crate::finding::Finding;
 use crate::outcome::Outcome;
 use crate::view::View;
 
-/// What a Backend speaks, or why it cannot be forwarded to.
-pub(super) fn resolve(view: &View<'_>, key: &ObjectKey, speech: Speech) -> Result<UpstreamProtocol, Refusal> {
+/// The upstream protocol of a Backend, or why it cannot be used.
+pub(super) fn resolve(
+    view: &View<'_>,
+    key: &ObjectKey,
+    route_protocol: RouteProtocol,
+) -> Result<UpstreamProtocol, UnresolvedBackend> {
     let name = format!("Backend {}/{}", key.namespace, key.name);
     let Some(backend) = view.backend(key) else {
-        return Err(Refusal::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
+        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
     };
     if backend.spec.backend_type != BackendType::Endpoints {
-        let message = format!("{name} is of type {}, which is not forwarded to", backend.spec.backend_type);
-        return Err(Refusal::new(&BACKEND_VALUE, message));
+        let message = format!("{name} is of type {}, which is not supported", backend.spec.backend_type);
+        return Err(UnresolvedBackend::new(&BACKEND_VALUE, message));
     }
     let tls = view.get(&BackendTls { backend: key.clone(), port: None });
-    if speech.is_guardable()
+    if route_protocol.allows_backend_tls()
         && let Some(Err(why)) = tls.as_ref()
     {
-        return Err(Refusal::guarded(&BACKEND_GUARDED, why));
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_GUARDED, why));
     }
     let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
     if addresses.peek().is_some() && addresses.all(|address| !in_scope(view, &address)) {
-        let message = format!("{name} leads only where no backend may be");
-        return Err(Refusal::new(&BACKEND_OUT_OF_SCOPE, message));
+        let message = format!("{name} has only blocked addresses");
+        return Err(UnresolvedBackend::new(&BACKEND_OUT_OF_SCOPE, message));
     }
-    protocols::of_backend(&backend.spec.app_protocols, speech, tls.is_some()).map_err(|protocol| {
-        let lacks_tls = *protocol == AppProtocol::Wss && speech == Speech::Http;
+    protocols::of_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
+        let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
         let remedy = if lacks_tls {
             " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
         } else {
             ""
         };
-        let message = format!("{name} speaks {protocol}, which this route cannot speak{remedy}");
-        Refusal::new(&BACKEND_PROTOCOL, message)
+        let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
+        UnresolvedBackend::new(&BACKEND_PROTOCOL, message)
     })
 }
 
-/// What is said about a Backend. It has no status of ours: in a cluster it is another controller's to write.
+/// The diagnostics of a Backend. We write no status: in a cluster it belongs to another controller.
 pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(backend) = view.backend(key) else { return Outcome::default() };
     let mut findings = Vec::new();
@@ -63,7 +67,7 @@ pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     {
         findings.push(Finding::plain(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
     }
-    let own = view.get(&OwnTls { backend: key.clone() });
+    let own = view.get(&InlineTlsOf { backend: key.clone() });
     findings.extend(own.iter().flat_map(|own| own.findings.iter().cloned()));
     Outcome::new(key, None, &findings)
 }
@@ -73,11 +77,11 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
     for (index, endpoint) in backend.spec.endpoints.iter().enumerate() {
         match address(endpoint) {
             Some(address) if !in_scope(view, &address) => {
-                let message = format!("the backend may not be {}", place(&address));
+                let message = format!("backends are not allowed {}", place(&address));
                 findings.push(Finding::new(&BACKEND_OUT_OF_SCOPE, path.index(index), message));
             }
             Some(EndpointAddress::Socket(socket)) if socket.ip().is_loopback() => {
-                let message = format!("{socket} is this machine itself");
+                let message = format!("{socket} is a loopback address");
                 findings.push(Finding::new(&BACKEND_LOOPBACK, path.index(index), message));
             }
             Some(_) => {}
@@ -89,8 +93,8 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
 
 fn place(address: &EndpointAddress) -> String {
     match address {
-        EndpointAddress::Socket(address) => format!("at {address}: that is this machine or its link"),
+        EndpointAddress::Socket(address) => format!("at {address}: it is a loopback or link-local address"),
         EndpointAddress::Name { hostname, port } => format!("at {}:{port}", hostname.as_str()),
-        EndpointAddress::Unix(path) => format!("the socket {path} of this machine"),
+        EndpointAddress::Unix(path) => format!("on the Unix socket {path}"),
     }
 }

@@ -1,4 +1,4 @@
-//! For whom endpoints are meant: what EndpointSlices say, or would if a cluster had written them.
+//! Topology hints of endpoints: those in the EndpointSlice, or those that Kubernetes would have written.
 
 use std::sync::Arc;
 
@@ -6,21 +6,21 @@ use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{Endpoint, EndpointHints};
 use portcullis_model::Hints;
 
-/// Annotations of Services whose hints a cluster gives and takes by the load of its zones (KEP-2433): that there are
-/// none means something.
+/// Annotations that turn on load-based hints (KEP-2433). Kubernetes then omits hints on purpose, so none may be
+/// inferred.
 const BY_LOAD: [&str; 2] =
     ["service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"];
 
-/// What a Service wants of its endpoints.
+/// A Service's traffic distribution preference.
 ///
 /// Source: `Service.spec.trafficDistribution` field documentation, KEP-4444, KEP-3015.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Distribution {
-    /// Nothing, or nothing that is known.
+    /// No preference, or an unknown one.
     Any,
-    /// That those of the same zone are preferred.
+    /// Prefer endpoints in the same zone.
     SameZone,
-    /// That those of the same node are preferred, and then those of the same zone.
+    /// Prefer endpoints on the same node, then those in the same zone.
     SameNode,
 }
 
@@ -37,8 +37,8 @@ impl Distribution {
         }
     }
 
-    /// For whom an endpoint is meant. Where its slice says nothing, as in files or in slices that are written by hand,
-    /// it is what a cluster would write: that it is for where it is.
+    /// The hints of an endpoint. If the slice has none, as in files and hand-written slices, they default to the
+    /// endpoint's own zone and node, as Kubernetes would set them.
     pub(super) fn hints(self, endpoint: &Endpoint) -> Hints {
         let written = endpoint.hints.as_ref().map(read).filter(|hints| *hints != Hints::default());
         written.unwrap_or_else(|| Hints {

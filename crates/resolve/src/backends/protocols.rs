@@ -1,96 +1,102 @@
-//! What is spoken to a backend, by what it says of itself and by what the route speaks.
+//! Chooses the upstream protocol from the route's protocol and the backend's `appProtocol`.
 
 use portcullis_api::Kind;
 use portcullis_api::backend::AppProtocol;
 use portcullis_model::{Transport, UpstreamProtocol};
 
-/// What a route's requests are, if it has any, which decides in what they can be passed on.
+/// The kind of traffic that a route carries, which limits the possible upstream protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Speech {
+pub(crate) enum RouteProtocol {
     /// Any version of HTTP.
     Http,
-    /// HTTP/2 alone: its trailers and streams are gRPC's.
+    /// gRPC, which needs HTTP/2 for its trailers and streams.
     Grpc,
-    /// None: what comes over connections, as it is.
+    /// A TCP byte stream.
     Stream,
-    /// None: the client's own TLS, to which nothing is added.
+    /// The client's own TLS, passed through unchanged.
     PassedThrough,
-    /// None: datagrams.
+    /// UDP datagrams.
     Datagrams,
 }
 
-impl Speech {
-    /// Of a kind of route; where TLS may be passed through, of connections on which it is ended.
-    pub(super) fn of(route: Kind) -> Speech {
+impl RouteProtocol {
+    /// The protocol of a route kind. For a TLSRoute it is that of terminated connections.
+    pub(super) fn of(route: Kind) -> RouteProtocol {
         match route {
-            Kind::GrpcRoute => Speech::Grpc,
-            Kind::TlsRoute | Kind::TcpRoute => Speech::Stream,
-            Kind::UdpRoute => Speech::Datagrams,
-            _ => Speech::Http,
+            Kind::GrpcRoute => RouteProtocol::Grpc,
+            Kind::TlsRoute | Kind::TcpRoute => RouteProtocol::Stream,
+            Kind::UdpRoute => RouteProtocol::Datagrams,
+            _ => RouteProtocol::Http,
         }
     }
 
     pub(super) fn transport(self) -> Transport {
-        if self == Speech::Datagrams { Transport::Udp } else { Transport::Tcp }
+        if self == RouteProtocol::Datagrams { Transport::Udp } else { Transport::Tcp }
     }
 
-    /// Whether a policy or a `Backend` that demands TLS is heard.
-    pub(super) fn is_guardable(self) -> bool {
-        !matches!(self, Speech::PassedThrough | Speech::Datagrams)
+    /// Whether a BackendTLSPolicy or a Backend's `spec.tls` applies.
+    pub(super) fn allows_backend_tls(self) -> bool {
+        !matches!(self, RouteProtocol::PassedThrough | RouteProtocol::Datagrams)
     }
 
-    /// Whether it matters what a backend says of itself.
-    fn is_requests(self) -> bool {
-        matches!(self, Speech::Http | Speech::Grpc)
+    /// Whether the backend's `appProtocol` matters.
+    fn is_http(self) -> bool {
+        matches!(self, RouteProtocol::Http | RouteProtocol::Grpc)
     }
 
-    /// Where a backend says nothing of the version.
+    /// The upstream protocol if the backend specifies none.
     fn plain(self) -> UpstreamProtocol {
         match self {
-            Speech::Http => UpstreamProtocol::Http1,
-            Speech::Grpc => UpstreamProtocol::Http2,
-            Speech::Stream => UpstreamProtocol::Tcp,
-            Speech::PassedThrough => UpstreamProtocol::Tls,
-            Speech::Datagrams => UpstreamProtocol::Udp,
+            RouteProtocol::Http => UpstreamProtocol::Http1,
+            RouteProtocol::Grpc => UpstreamProtocol::Http2,
+            RouteProtocol::Stream => UpstreamProtocol::Tcp,
+            RouteProtocol::PassedThrough => UpstreamProtocol::Tls,
+            RouteProtocol::Datagrams => UpstreamProtocol::Udp,
         }
     }
 
     /// WebSocket is HTTP/1.1 until its upgrade.
     fn websocket(self) -> Option<UpstreamProtocol> {
-        (self == Speech::Http).then_some(UpstreamProtocol::Http1)
+        (self == RouteProtocol::Http).then_some(UpstreamProtocol::Http1)
     }
 }
 
-/// By the `appProtocol` of a Service's port; nothing if it cannot be spoken. That it is TLS is no
-/// more than said: only a policy has it spoken, and without one such a port is not spoken to at all.
+/// The upstream protocol for a Service port's `appProtocol`. `None` if the route cannot use it. A value such as
+/// `https` does not turn on TLS: only a policy does, and without one the port is unusable.
 ///
 /// Source: KEP-3726 (`kubernetes.io/…`), IANA service names; `grpc` is what service meshes call it.
-pub(super) fn of_service(app: &str, speech: Speech, over_tls: bool) -> Option<UpstreamProtocol> {
-    if !speech.is_requests() {
-        return Some(speech.plain());
+pub(super) fn of_service(
+    app: &str,
+    route_protocol: RouteProtocol,
+    over_tls: bool,
+) -> Option<UpstreamProtocol> {
+    if !route_protocol.is_http() {
+        return Some(route_protocol.plain());
     }
     match app.to_ascii_lowercase().as_str() {
-        "" | "http" => Some(speech.plain()),
+        "" | "http" => Some(route_protocol.plain()),
         "h2c" | "kubernetes.io/h2c" | "grpc" => Some(UpstreamProtocol::Http2),
-        "https" if over_tls => Some(speech.plain()),
-        "ws" | "kubernetes.io/ws" => speech.websocket(),
-        "wss" | "kubernetes.io/wss" if over_tls => speech.websocket(),
+        "https" if over_tls => Some(route_protocol.plain()),
+        "ws" | "kubernetes.io/ws" => route_protocol.websocket(),
+        "wss" | "kubernetes.io/wss" if over_tls => route_protocol.websocket(),
         _ => None,
     }
 }
 
-/// By the `appProtocols` of a Backend, which list what it supports: the last that the route can speak. If there is none,
-/// the error is the first.
+/// The upstream protocol for a Backend's `appProtocols`: the last one that the route can use. If there is none, the
+/// error is the first in the list.
 pub(super) fn of_backend(
     list: &[AppProtocol],
-    speech: Speech,
+    route_protocol: RouteProtocol,
     over_tls: bool,
 ) -> Result<UpstreamProtocol, &AppProtocol> {
-    let Some(first) = list.first().filter(|_| speech.is_requests()) else { return Ok(speech.plain()) };
+    let Some(first) = list.first().filter(|_| route_protocol.is_http()) else {
+        return Ok(route_protocol.plain());
+    };
     let spoken = list.iter().rev().find_map(|app| match app {
         AppProtocol::H2c => Some(UpstreamProtocol::Http2),
-        AppProtocol::Ws => speech.websocket(),
-        AppProtocol::Wss if over_tls => speech.websocket(),
+        AppProtocol::Ws => route_protocol.websocket(),
+        AppProtocol::Wss if over_tls => route_protocol.websocket(),
         AppProtocol::Wss | AppProtocol::Other(_) => None,
     });
     spoken.ok_or(first)

@@ -1,4 +1,4 @@
-//! What is said about EndpointSlices. They have no status: `check` and the log say it.
+//! Diagnostics for EndpointSlices. They have no status, so only `check` and the log show these.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use crate::finding::Finding;
 use crate::outcome::Outcome;
 use crate::view::View;
 
-/// What is said about an EndpointSlice: where its endpoints may not be, and what of it has no effect.
+/// Reports endpoints at blocked addresses, and fields that have no effect.
 pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(slice) = view.endpoint_slice(key) else { return Outcome::default() };
     let mut findings = out_of_scope(&view.engine().upstreams, &slice);
     if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
         findings.extend(app_protocols(view, key, &slice));
     }
-    // In a cluster a controller writes the slices, and they differ from their Service only while it changes.
+    // In a cluster a controller writes the slices, so they differ from their Service only briefly, during an
+    // update.
     if view.engine().source == Source::Files {
         findings.extend(service_of(view, key, &slice).and_then(|service| unmatched_port(&service, &slice)));
     }
@@ -39,15 +40,16 @@ fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
         let addresses = endpoint.addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
         findings.extend(addresses.filter(|address| !scope.admits(*address)).map(|address| {
             let path = FieldPath::of("endpoints").index(index);
-            let message = format!("the backend may not be at {address}: that is this machine or its link");
+            let message =
+                format!("backends are not allowed at {address}: it is a loopback or link-local address");
             Finding::new(&BACKEND_OUT_OF_SCOPE, path, message)
         }));
     }
     findings
 }
 
-/// Ports of which the slice says another protocol than its Service. The Service's word holds, for it is the one that
-/// routes refer to: what a route can speak must not depend on which endpoints are there.
+/// Reports ports whose `appProtocol` differs from the Service's. The Service's value wins: routes refer to the
+/// Service, and a route's protocol must not depend on which endpoints exist.
 fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
     let Some(service) = service_of(view, key, slice) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
@@ -59,7 +61,8 @@ fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec
         }
         let path = FieldPath::of("ports").index(index).field("appProtocol");
         let meant = if meant.is_empty() { "none".to_owned() } else { format!("{meant:?}") };
-        let message = format!("appProtocol is {said:?} here and {meant} at the Service's port, which holds");
+        let message =
+            format!("appProtocol is {said:?} here and {meant} on the Service's port, which takes precedence");
         Some(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message))
     });
     differing.collect()
@@ -70,7 +73,7 @@ fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option
     view.service(&ObjectKey::new(Kind::Service, &key.namespace, name.as_str()))
 }
 
-/// The first port of the slice that stands for no port of its Service, if a port of the Service has none in the slice.
+/// Reports the first slice port that matches no Service port, if some Service port is also unmatched.
 fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
     let ports = || slice.ports.iter().flatten();
     let (index, port) = ports().enumerate().find(|(_, port)| port_of(service, port).is_none())?;
@@ -92,7 +95,7 @@ fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
     }
 }
 
-/// The Service's port that a slice's port stands for: that of its name and transport.
+/// The Service port with the same name and protocol as a slice's port.
 fn port_of<'s>(service: &'s Service, port: &EndpointPort) -> Option<&'s ServicePort> {
     let mut ports = service.spec.as_ref()?.ports.iter().flatten();
     let name = port.name.as_deref().unwrap_or_default();

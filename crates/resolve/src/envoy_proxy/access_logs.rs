@@ -1,4 +1,4 @@
-//! Access logs: what an EnvoyProxy asks to be logged, and what of it cannot be.
+//! Resolves and validates the access log settings of an EnvoyProxy.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubject, Operator, Part};
 
 use super::log_services;
-use super::settings::Governing;
+use super::settings::ProxyConfig;
 use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_OPERATOR, PROXY_VALUE};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
 
-/// Where lines go if nothing is said.
+/// The default log file.
 const STANDARD_OUTPUT: &str = "/dev/stdout";
 
-/// The logs, as far as they are understood and their services can be had.
-pub(super) fn of(view: &View<'_>, governing: &Governing) -> Arc<[AccessLog]> {
-    let spec = &governing.spec;
+/// The access logs that are valid and have at least one usable sink.
+pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
+    let spec = &config.spec;
     let Some(written) = written(spec).filter(|written| written.disable != Some(true)) else {
         return Arc::default();
     };
@@ -36,7 +36,7 @@ pub(super) fn of(view: &View<'_>, governing: &Governing) -> Arc<[AccessLog]> {
         }]
         .into();
     }
-    written.settings.iter().filter_map(|setting| log(view, &governing.proxy, setting)).collect()
+    written.settings.iter().filter_map(|setting| log(view, &config.proxy, setting)).collect()
 }
 
 fn written(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
@@ -72,7 +72,7 @@ fn subject(log_type: Option<&LogType>) -> Option<LogSubject> {
     })
 }
 
-/// The format of lines in a file; of both together, the text.
+/// The format for file sinks. If both text and JSON are given, text wins.
 fn format(format: Option<&Format>) -> Result<LogFormat, FormatError> {
     let Some(format) = format else { return Ok(LogFormat::standard()) };
     match &format.text {
@@ -84,7 +84,7 @@ fn format(format: Option<&Format>) -> Result<LogFormat, FormatError> {
     }
 }
 
-/// What is wrong with the logs, and what of them the engine does not do.
+/// Reports invalid settings, and those that the engine does not support.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let settings = written(spec).map(|written| &*written.settings).unwrap_or_default();
     let place = |index| FieldPath::of("spec").fields("telemetry.accessLog.settings").index(index);
@@ -105,7 +105,7 @@ fn of_setting(setting: &AccessLogSetting, place: &FieldPath, engine: &Capabiliti
             findings.push(Finding::new(&PROXY_VALUE, path, message));
         }
         Some(subject) if !engine.log_subjects.contains(&subject) => {
-            let message = format!("{path}: this engine logs no {subject}, so nothing is written for it");
+            let message = format!("{path}: this engine does not log {subject}, so nothing is written");
             findings.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
         }
         Some(_) => {}
@@ -120,7 +120,7 @@ fn of_format(format: Option<&Format>, place: &FieldPath, engine: &Capabilities) 
     of_formats(text.chain(json), engine)
 }
 
-/// What is wrong with texts that have operators, and which of these the engine lacks.
+/// Reports invalid format strings, and operators that the engine does not support.
 pub(super) fn of_formats<'f>(
     texts: impl Iterator<Item = (FieldPath, &'f Arc<str>)>,
     engine: &Capabilities,
@@ -131,10 +131,10 @@ pub(super) fn of_formats<'f>(
             Err(error) => findings.push(Finding::new(&PROXY_VALUE, path.clone(), format!("{path}: {error}"))),
             Ok(_) if engine.envoy_log_operators => {}
             Ok(format) => {
-                let lacking = lacking(&format);
-                findings.extend(lacking.into_iter().map(|name| {
+                let unsupported = unsupported(&format);
+                findings.extend(unsupported.into_iter().map(|name| {
                     let message =
-                        format!("{path}: %{name}% is not known to this engine, which writes it as absent");
+                        format!("{path}: %{name}% is not supported by this engine, which logs it as missing");
                     Finding::new(&PROXY_OPERATOR, path.clone(), message)
                 }));
             }
@@ -143,8 +143,8 @@ pub(super) fn of_formats<'f>(
     findings
 }
 
-/// The operators that Envoy alone knows.
-fn lacking(format: &FormatString) -> BTreeSet<&'static str> {
+/// The operators that only Envoy supports.
+fn unsupported(format: &FormatString) -> BTreeSet<&'static str> {
     let operators = format.parts().iter().filter_map(|part| match part {
         Part::Operator { operator: Operator::EnvoyOnly(name), .. } => Some(*name),
         Part::Operator { .. } | Part::Literal(_) => None,

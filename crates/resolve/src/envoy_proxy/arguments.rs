@@ -1,4 +1,4 @@
-//! Arguments that an EnvoyProxy adds to Envoy's (`extraArgs`).
+//! Validates the command-line arguments that an EnvoyProxy adds to Envoy's (`extraArgs`).
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 
-/// Options that a fleet's Envoys are given, by their letter if they have one and by their name, and those with which an
-/// Envoy would not serve at all. Who sets one twice starts no Envoy.
-const TAKEN: &[(Option<char>, &str)] = &[
+/// Reserved options, as short and long name: those that we pass to Envoy, and those with which it would not serve.
+/// Envoy does not start if an option is given twice.
+const RESERVED_OPTIONS: &[(Option<char>, &str)] = &[
     (None, "admin-address-path"),
     (None, "base-id"),
     (None, "base-id-path"),
@@ -37,7 +37,7 @@ const TAKEN: &[(Option<char>, &str)] = &[
     (None, "version"),
 ];
 
-/// What follows an option.
+/// The value that an option takes.
 #[derive(Clone, Copy)]
 enum Value {
     None,
@@ -48,8 +48,8 @@ enum Value {
     Tag,
 }
 
-/// The other options of Envoy 1.40, as `envoy --help` lists them. It does not start with any argument beside these.
-const FREE: &[(&str, Value)] = &[
+/// The other options of Envoy 1.40, as `envoy --help` lists them. Envoy does not start with any other argument.
+const ALLOWED_OPTIONS: &[(&str, Value)] = &[
     ("allow-unknown-fields", Value::None),
     ("allow-unknown-static-fields", Value::None),
     ("disable-extensions", Value::Text),
@@ -71,17 +71,18 @@ const FREE: &[(&str, Value)] = &[
     ("stats-tag", Value::Tag),
 ];
 
-/// The option that excludes log levels of components.
+/// The option that cannot be combined with per-component log levels.
 const FINE_GRAIN: &str = "enable-fine-grain-logging";
 
-/// What is said of arguments that are not the user's to give, or with which Envoy would not start.
+/// Reports reserved arguments, and those with which Envoy would not start.
 pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     let finding = |index: usize, what: String| {
         let path = FieldPath::of("spec").field("extraArgs").index(index);
         Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {what}"))
     };
     let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
-    let ours = arguments.iter().enumerate().filter_map(|(index, argument)| Some((index, taken(argument)?)));
+    let ours =
+        arguments.iter().enumerate().filter_map(|(index, argument)| Some((index, reserved(argument)?)));
     let ours: Vec<_> =
         ours.map(|(index, name)| finding(index, format!("--{name} is set by Portcullis"))).collect();
     if !ours.is_empty() {
@@ -89,17 +90,17 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     }
     let has_components =
         spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
-    first_fault(&arguments, has_components).map(|(index, what)| finding(index, what)).into_iter().collect()
+    first_error(&arguments, has_components).map(|(index, what)| finding(index, what)).into_iter().collect()
 }
 
-/// A number of threads with which no pod of a fleet would start.
+/// Reports a thread count with which a fleet's pods would not start.
 pub(super) fn concurrency(spec: &EnvoyProxySpec) -> Option<Finding> {
     let path = FieldPath::of("spec").field("concurrency");
     (spec.concurrency? < 0).then(|| Finding::new(&PROXY_VALUE, path, "spec.concurrency must not be negative"))
 }
 
-/// The first argument at which Envoy would end, and why.
-fn first_fault(arguments: &[&str], has_components: bool) -> Option<(usize, String)> {
+/// The index of the first argument that Envoy would reject, and why.
+fn first_error(arguments: &[&str], has_components: bool) -> Option<(usize, String)> {
     let mut seen = BTreeSet::new();
     let mut rest = arguments.iter().copied().enumerate();
     // Envoy skips empty arguments, and all after `--`.
@@ -107,7 +108,8 @@ fn first_fault(arguments: &[&str], has_components: bool) -> Option<(usize, Strin
     {
         let (option, joined) =
             argument.split_once(' ').map_or((argument, None), |(one, value)| (one, Some(value)));
-        let Some((name, wanted)) = FREE.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
+        let Some((name, wanted)) =
+            ALLOWED_OPTIONS.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
         else {
             let hint =
                 if option.contains('=') { "; write the option and its value as two arguments" } else { "" };
@@ -117,23 +119,23 @@ fn first_fault(arguments: &[&str], has_components: bool) -> Option<(usize, Strin
             Value::None => joined,
             _ => joined.or_else(|| rest.next().map(|(_, value)| value)),
         };
-        let fault = if !seen.insert(name) && !matches!(wanted, Value::Tag) {
+        let error = if !seen.insert(name) && !matches!(wanted, Value::Tag) {
             Some("is given twice".to_owned())
         } else if *name == FINE_GRAIN && has_components {
-            Some("excludes levels of components in spec.logging.level".to_owned())
+            Some("cannot be combined with component levels in spec.logging.level".to_owned())
         } else {
-            wanted.fault(value)
+            wanted.error(value)
         };
-        if let Some(fault) = fault {
-            return Some((index, format!("--{name} {fault}")));
+        if let Some(error) = error {
+            return Some((index, format!("--{name} {error}")));
         }
     }
     None
 }
 
 impl Value {
-    /// What is wrong with what was given, if anything.
-    fn fault(self, given: Option<&str>) -> Option<String> {
+    /// Why `given` is not a valid value, if it is not.
+    fn error(self, given: Option<&str>) -> Option<String> {
         let is_tag = |(name, value): (&str, &str)| {
             name.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !value.is_empty() && !value.contains('.')
         };
@@ -151,28 +153,28 @@ impl Value {
     }
 }
 
-/// The option that an argument is, in any spelling: `--mode`, `--mode=validate`, `--mode validate` (Envoy takes an option
-/// and its value as one argument too), `-c`, `-cfile`.
-fn taken(argument: &str) -> Option<&'static str> {
-    let options = TAKEN.iter();
+/// The reserved option that an argument sets, in any spelling: `--mode`, `--mode=validate`, `--mode validate`
+/// (Envoy also accepts an option and its value as one argument), `-c`, `-cfile`.
+fn reserved(argument: &str) -> Option<&'static str> {
+    let options = RESERVED_OPTIONS.iter();
     if let Some(long) = argument.strip_prefix("--") {
         let name = long.split(['=', ' ']).next()?;
-        return options.map(|(_, taken)| *taken).find(|taken| *taken == name);
+        return options.map(|(_, reserved)| *reserved).find(|reserved| *reserved == name);
     }
     let letter = argument.strip_prefix('-')?.chars().next()?;
-    options.filter(|(short, _)| *short == Some(letter)).map(|(_, taken)| *taken).next()
+    options.filter(|(short, _)| *short == Some(letter)).map(|(_, reserved)| *reserved).next()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Envoy 1.40 starts with those that have no fault here, and with none of the others.
+    /// Envoy 1.40 starts with the argument lists that have no error here, and with none of the others.
     #[test]
-    fn an_argument_at_which_envoy_would_end_is_named() {
+    fn reports_the_first_argument_that_envoy_would_reject() {
         let tag = "--stats-tag takes NAME:VALUE, a name of letters and digits and a value without dots";
         let joined = "Envoy has no option \"--drain-strategy=immediate\"; write the option and its value as two arguments";
-        for (arguments, fault) in [
+        for (arguments, error) in [
             (&["--drain-strategy", "immediate", "--enable-core-dump", ""][..], None),
             (&["--drain-strategy immediate", "--stats-tag", "a:b", "--stats-tag", "a:c-d"], None),
             (&["--", "anything"], None),
@@ -186,15 +188,15 @@ mod tests {
             (&["--stats-tag", "a_b:c"], Some((0, tag))),
             (&["--stats-tag", "a:b.c"], Some((0, tag))),
         ] {
-            let found = first_fault(arguments, false);
-            assert_eq!(found.as_ref().map(|(index, what)| (*index, &**what)), fault, "{arguments:?}");
+            let found = first_error(arguments, false);
+            assert_eq!(found.as_ref().map(|(index, what)| (*index, &**what)), error, "{arguments:?}");
         }
         let fine = ["--enable-fine-grain-logging"];
-        assert_eq!([false, true].map(|components| first_fault(&fine, components).is_some()), [false, true]);
+        assert_eq!([false, true].map(|components| first_error(&fine, components).is_some()), [false, true]);
     }
 
     #[test]
-    fn an_option_is_known_in_any_spelling() {
+    fn recognises_a_reserved_option_in_any_spelling() {
         for (argument, option) in [
             ("--mode", Some("mode")),
             ("--mode=validate", Some("mode")),
@@ -206,7 +208,7 @@ mod tests {
             ("--enable-fine-grain-logging", None),
             ("-", None),
         ] {
-            assert_eq!(taken(argument), option, "{argument}");
+            assert_eq!(reserved(argument), option, "{argument}");
         }
     }
 }

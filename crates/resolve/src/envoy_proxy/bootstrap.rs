@@ -1,4 +1,4 @@
-//! Envoy's bootstrap, which an EnvoyProxy may change within limits that only its maker knows.
+//! Validates an EnvoyProxy's changes to Envoy's bootstrap, through the crate that generates the bootstrap.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use portcullis_api::envoy_proxy::bootstrap::Bootstrap;
 use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 
-/// What tells whether Envoys can be started with a changed bootstrap, or why not. There is one in a program.
+/// Checks that Envoy can start with a modified bootstrap. A program has only one, so all values compare equal.
 #[derive(Clone, Copy)]
 pub struct BootstrapJudge(pub fn(&Bootstrap) -> Result<(), String>);
 
@@ -27,9 +27,9 @@ impl PartialEq for BootstrapJudge {
 
 impl Eq for BootstrapJudge {}
 
-/// Why Envoys cannot be started as is wanted.
-pub(super) fn findings(spec: &EnvoyProxySpec, judge: Option<BootstrapJudge>) -> Option<Finding> {
-    let error = judge?.0(spec.bootstrap.as_ref()?).err()?;
+/// Reports a bootstrap with which Envoy would not start.
+pub(super) fn findings(spec: &EnvoyProxySpec, validator: Option<BootstrapJudge>) -> Option<Finding> {
+    let error = validator?.0(spec.bootstrap.as_ref()?).err()?;
     Some(Finding::new(
         &PROXY_VALUE,
         FieldPath::of("spec").field("bootstrap"),

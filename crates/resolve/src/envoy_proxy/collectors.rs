@@ -1,4 +1,4 @@
-//! Where telemetry goes: the backends that an EnvoyProxy names for it.
+//! Resolves the backends that an EnvoyProxy sends telemetry to.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::sinks::{SinkBackend, SinkHeader};
@@ -8,29 +8,29 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::effect::FieldEffect;
-use crate::backends::{self, Speech};
+use crate::backends::{self, RouteProtocol};
 use crate::causes::{PROXY_BACKEND, PROXY_FIELD_NOT_YET, PROXY_VALUE};
 use crate::finding::Finding;
 use crate::view::View;
 
-/// A collector: the field that names its backends, what they are, and what is said to them.
+/// A telemetry collector: its field, its backends, and the headers and protocol used to reach them.
 struct Collector<'s> {
     field: &'static str,
     path: FieldPath,
     backends: &'s [SinkBackend],
     headers: &'s [SinkHeader],
-    speech: Speech,
+    route_protocol: RouteProtocol,
 }
 
-/// The cluster of a collector: of those that get a share, the first that can be used.
+/// The cluster of a collector: its first usable backend with a weight above 0.
 pub(super) fn cluster(
     view: &View<'_>,
     proxy: &ObjectKey,
     backends: &[SinkBackend],
-    speech: Speech,
+    route_protocol: RouteProtocol,
 ) -> Option<ClusterKey> {
     let mut usable = backends.iter().filter(|backend| backend.weight > 0);
-    usable.find_map(|backend| backends::resolve_as(view, proxy, &reference(backend), speech).1.ok())
+    usable.find_map(|backend| backends::resolve_as(view, proxy, &reference(backend), route_protocol).1.ok())
 }
 
 fn reference(backend: &SinkBackend) -> BackendRef {
@@ -44,7 +44,7 @@ fn reference(backend: &SinkBackend) -> BackendRef {
     }
 }
 
-/// What is said of backends that cannot be used, and of those that nothing goes to. Nothing else is harmed by them.
+/// Reports backends that are unusable or unused. They affect only telemetry.
 pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
     let has_effect = |collector: &Collector<'_>| {
@@ -53,7 +53,7 @@ pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec
     collectors(spec).into_iter().filter(has_effect).flat_map(|one| of_collector(view, proxy, &one)).collect()
 }
 
-/// Headers that no call can have. Their values, which may be keys, are not told.
+/// Reports headers that cannot be sent. Their values may be API keys, so they are not shown.
 pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     let can_be_sent = |header: &SinkHeader| {
         HeaderName::new(header.name.as_str())
@@ -62,8 +62,7 @@ pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     };
     let wrong = |Collector { path, headers, .. }| {
         let name = &headers.iter().find(|header| !can_be_sent(header))?.name;
-        let message =
-            format!("{path}: the header {name} is the connection's own, or its value has control characters");
+        let message = format!("{path}: the header {name} is reserved, or its value has control characters");
         Some(Finding::new(&PROXY_VALUE, path, message))
     };
     collectors(spec).into_iter().filter_map(wrong).collect()
@@ -74,10 +73,12 @@ fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -
     let mut chosen = false;
     for (index, backend) in collector.backends.iter().enumerate() {
         let path = collector.path.field("backendRefs").index(index);
-        let (_, resolved) = backends::resolve_as(view, proxy, &reference(backend), collector.speech);
+        let (_, resolved) = backends::resolve_as(view, proxy, &reference(backend), collector.route_protocol);
         if backend.fallback == Some(true) {
             let path = path.field("fallback");
-            let message = format!("{path} has no effect: the next backend is asked where one cannot be had");
+            let message = format!(
+                "{path} has no effect: the next backend is used only if a reference does not resolve"
+            );
             found.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
         }
         match resolved {
@@ -86,7 +87,7 @@ fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -
                 found.push(Finding::new(&PROXY_BACKEND, path, message));
             }
             Ok(_) if chosen || backend.weight == 0 => {
-                let message = format!("{path} has no effect: all goes to the first backend that can be used");
+                let message = format!("{path} has no effect: everything is sent to the first usable backend");
                 found.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
             }
             Ok(_) => chosen = true,
@@ -108,14 +109,14 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
                 path: path.field("als"),
                 backends: &als.backend_refs,
                 headers: &[],
-                speech: Speech::Grpc,
+                route_protocol: RouteProtocol::Grpc,
             });
             let open_telemetry = sink.open_telemetry.as_ref().map(|sink| Collector {
                 field: "telemetry.accessLog.settings[].sinks[].openTelemetry",
                 path: path.field("openTelemetry"),
                 backends: &sink.backend_refs,
                 headers: &sink.headers,
-                speech: Speech::Grpc,
+                route_protocol: RouteProtocol::Grpc,
             });
             als.into_iter().chain(open_telemetry)
         })
@@ -127,7 +128,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
             path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
             backends: &sink.open_telemetry.as_ref()?.backend_refs,
             headers: &sink.open_telemetry.as_ref()?.headers,
-            speech: Speech::Grpc,
+            route_protocol: RouteProtocol::Grpc,
         })
     });
     let of_traces = telemetry.tracing.iter().map(|tracing| Collector {
@@ -135,15 +136,15 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
         path: path.fields("tracing.provider"),
         backends: &tracing.provider.backend_refs,
         headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |own| &own.headers),
-        speech: traces_speech(&tracing.provider.provider_type),
+        route_protocol: tracing_protocol(&tracing.provider.provider_type),
     });
     of_logs.chain(of_metrics).chain(of_traces).collect()
 }
 
-/// What is said to a collector of traces.
-pub(super) fn traces_speech(provider: &TracingProviderType) -> Speech {
+/// The protocol used to reach a trace collector.
+pub(super) fn tracing_protocol(provider: &TracingProviderType) -> RouteProtocol {
     match provider {
-        TracingProviderType::OpenTelemetry | TracingProviderType::Other(_) => Speech::Grpc,
-        TracingProviderType::Zipkin | TracingProviderType::Datadog => Speech::Http,
+        TracingProviderType::OpenTelemetry | TracingProviderType::Other(_) => RouteProtocol::Grpc,
+        TracingProviderType::Zipkin | TracingProviderType::Datadog => RouteProtocol::Http,
     }
 }

@@ -1,31 +1,31 @@
-//! What becomes of a field on an engine.
+//! The effect of each EnvoyProxy field on each engine.
 
 use std::collections::BTreeMap;
 
 use super::fields::FIELDS;
 
-/// What becomes of a field of an EnvoyProxy on an engine.
+/// The effect of an EnvoyProxy field on an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldEffect {
-    /// It does what it says.
+    /// It is supported.
     Takes,
-    /// Another engine has it: the object is refused, unless it was written for another controller.
+    /// Only another engine supports it. The object is rejected, unless its class was written for another
+    /// controller.
     OtherEngine,
-    /// It has no effect yet.
+    /// It is not supported yet.
     NotYet,
-    /// Policies alone use it, and none of them is read yet.
+    /// Only policies use it, and those are not supported yet.
     ForPolicies,
-    /// It is about proxies that run for one Gateway alone.
+    /// It applies only to fleets, whose proxies are dedicated to one Gateway.
     ForFleets,
-    /// It is about what all Gateways share, and has an effect where it governs all of them.
+    /// It is process-wide, and takes effect only if all Gateways have the same settings.
     OfProcess,
-    /// The engine always works as if it were set.
+    /// The engine always behaves as if it were set.
     Always,
 }
 
-/// What is about whole Envoys, whose listeners share it.
-const OF_ENVOYS: &[&str] = &[
-    "filterOrder",
+/// Fields that only Envoy supports and that apply to a whole process.
+const ENVOY_PROCESS_FIELDS: &[&str] = &[
     "telemetry.metrics.enableGRPCStats",
     "telemetry.metrics.enablePerEndpointStats",
     "telemetry.metrics.enableRequestResponseSizesStats",
@@ -34,8 +34,9 @@ const OF_ENVOYS: &[&str] = &[
     "telemetry.requestID",
 ];
 
-/// What is about whole proxies of any engine.
-const OF_PROXIES: &[&str] = &[
+/// Fields that both engines support and that apply to a whole process.
+const PROCESS_FIELDS: &[&str] = &[
+    "filterOrder",
     "telemetry.metrics.prometheus",
     "telemetry.metrics.sinks",
     "telemetry.tracing.clientSamplingFraction",
@@ -48,7 +49,7 @@ const OF_PROXIES: &[&str] = &[
     "telemetry.tracing.tags",
 ];
 
-/// What becomes of each field on the native engine, where it serves within the controller's process.
+/// The effects on the native engine when it runs in the controller's process.
 pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     let effect = |path: &str| match path {
         "ipFamily"
@@ -60,14 +61,12 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         | "telemetry.accessLog.settings[].sinks[].file"
         | "telemetry.accessLog.settings[].sinks[].openTelemetry"
         | "telemetry.accessLog.settings[].type" => FieldEffect::Takes,
-        "bootstrap" | "dynamicModules" | "extraArgs" | "filterOrder" | "lua" | "luaValidation" => {
-            FieldEffect::OtherEngine
-        }
+        "bootstrap" | "dynamicModules" | "extraArgs" | "lua" | "luaValidation" => FieldEffect::OtherEngine,
         "backendTLS.fingerprints" => FieldEffect::NotYet,
         "routingType" => FieldEffect::OfProcess,
         path if path.starts_with("backendTLS.") => FieldEffect::Takes,
-        path if OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
-        // Who checks the health of endpoints are policies.
+        path if PROCESS_FIELDS.contains(&path) => FieldEffect::OfProcess,
+        // Health checks are configured by BackendTrafficPolicy.
         "geoIP" | "telemetry.healthCheckLog" => FieldEffect::ForPolicies,
         "mergeBackends" => FieldEffect::Always,
         "concurrency" | "logging.level" | "provider.host" | "provider.kubernetes" => FieldEffect::ForFleets,
@@ -77,13 +76,15 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     FIELDS.iter().map(|path| (*path, effect(path))).collect()
 }
 
-/// What becomes of each field on Envoy: as on the native engine, as far as resolution itself puts it into effect.
+/// The effects on Envoy. Whatever resolution implements itself is the same as on the native engine.
 pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     let mut effects = native();
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
             ("dynamicModules" | "lua" | "luaValidation", _) => FieldEffect::ForPolicies,
-            (path, _) if OF_ENVOYS.contains(&path) || OF_PROXIES.contains(&path) => FieldEffect::Takes,
+            (path, _) if ENVOY_PROCESS_FIELDS.contains(&path) || PROCESS_FIELDS.contains(&path) => {
+                FieldEffect::Takes
+            }
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
             ("telemetry.accessLog.settings[].matches" | "telemetry.accessLog.settings[].sinks[].als", _) => {
                 FieldEffect::Takes
@@ -94,13 +95,13 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     effects
 }
 
-/// The same where proxies run in a cluster, for one Gateway or for those that are merged.
+/// Adjusts the effects for a fleet, which serves one Gateway or one set of merged Gateways.
 pub(crate) fn in_fleets(
     mut effects: BTreeMap<&'static str, FieldEffect>,
 ) -> BTreeMap<&'static str, FieldEffect> {
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
-            (path, _) if OF_PROXIES.contains(&path) => FieldEffect::Takes,
+            (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::Takes,
             ("provider.host", _) => FieldEffect::OtherEngine,
             ("extraArgs", FieldEffect::NotYet) | (_, FieldEffect::ForFleets) => FieldEffect::Takes,
             (_, effect) => effect,
@@ -109,15 +110,15 @@ pub(crate) fn in_fleets(
     effects
 }
 
-/// The same where a process serves the Gateways of files: what is about it counts if it governs all of them.
+/// Adjusts the effects for a single process that serves all Gateways from files.
 pub(crate) fn of_process(effects: &mut BTreeMap<&'static str, FieldEffect>) {
     let is_envoy = effects.get("extraArgs") == Some(&FieldEffect::NotYet);
     for (path, effect) in effects {
         *effect = match (*path, *effect) {
             ("concurrency" | "logging.level", _) => FieldEffect::OfProcess,
-            (path, _) if OF_PROXIES.contains(&path) => FieldEffect::OfProcess,
+            (path, _) if PROCESS_FIELDS.contains(&path) => FieldEffect::OfProcess,
             ("extraArgs", _) if is_envoy => FieldEffect::OfProcess,
-            (path, _) if is_envoy && OF_ENVOYS.contains(&path) => FieldEffect::OfProcess,
+            (path, _) if is_envoy && ENVOY_PROCESS_FIELDS.contains(&path) => FieldEffect::OfProcess,
             (path, _) if path.starts_with("shutdown.") => FieldEffect::OfProcess,
             (_, effect) => effect,
         };
@@ -129,20 +130,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_for_envoy_is_refused_elsewhere_and_never_by_envoy() {
+    fn envoy_only_fields_are_rejected_by_the_native_engine() {
         let of_native = native();
         let refused = of_native.iter().filter(|(_, effect)| **effect == FieldEffect::OtherEngine);
         let refused: Vec<&str> = refused.map(|(path, _)| *path).collect();
-        assert_eq!(
-            refused,
-            ["bootstrap", "dynamicModules", "extraArgs", "filterOrder", "lua", "luaValidation"]
-        );
+        assert_eq!(refused, ["bootstrap", "dynamicModules", "extraArgs", "lua", "luaValidation"]);
         assert!(envoy().values().all(|effect| *effect != FieldEffect::OtherEngine));
         assert_eq!(envoy().get("preserveRouteOrder"), Some(&FieldEffect::Takes));
     }
 
     #[test]
-    fn in_a_fleet_everything_about_its_pods_has_an_effect() {
+    fn pod_settings_take_effect_in_a_fleet() {
         let of_native = in_fleets(native());
         assert_eq!(of_native.get("concurrency"), Some(&FieldEffect::Takes));
         assert_eq!(of_native.get("extraArgs"), Some(&FieldEffect::OtherEngine));

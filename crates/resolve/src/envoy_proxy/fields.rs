@@ -1,10 +1,10 @@
-//! The fields of an EnvoyProxy of which each can have an effect of its own.
+//! The EnvoyProxy fields whose effect is tracked individually.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use serde_json::{Value, json};
 
-/// The fields, by path below `spec`. What is not here is a part of one that is.
+/// The fields, by path below `spec`. Any other field is nested in one of these.
 pub(crate) const FIELDS: &[&str] = &[
     "backendTLS.alpnProtocols",
     "backendTLS.ciphers",
@@ -68,7 +68,7 @@ pub(crate) const FIELDS: &[&str] = &[
     "telemetry.tracing.tags",
 ];
 
-/// Fields that are superseded, by path below `spec`, with their successors. `[]` is any entry of a list.
+/// Deprecated fields, by path below `spec`, with their replacements. `[]` stands for any list entry.
 const DEPRECATED: &[(&str, &str)] = &[
     ("luaValidation", "lua.validationType"),
     ("telemetry.accessLog.settings[].sinks[].openTelemetry.host", "backendRefs"),
@@ -77,8 +77,8 @@ const DEPRECATED: &[(&str, &str)] = &[
     ("telemetry.tracing.provider.host", "backendRefs"),
 ];
 
-/// The fields that an EnvoyProxy sets, with their places. What says what is so anyway (`false`, or the default that
-/// an API server fills in) is not told.
+/// The fields that an EnvoyProxy sets, with their paths. Values without effect (`false`, or a default that the API
+/// server fills in) are left out.
 pub(super) fn set(spec: &EnvoyProxySpec) -> Vec<(&'static str, FieldPath)> {
     let written = serde_json::to_value(spec).unwrap_or_default();
     let found = FIELDS.iter().flat_map(|path| places(&written, path).into_iter().map(|place| (*path, place)));
@@ -95,17 +95,17 @@ fn is_default(path: &str, written: &Value) -> bool {
     written.pointer(&format!("/{}", path.replace('.', "/"))) == Some(&default)
 }
 
-/// The superseded fields that an EnvoyProxy sets, with their places and successors.
+/// The deprecated fields that an EnvoyProxy sets, with their paths and replacements.
 pub(super) fn deprecated(spec: &EnvoyProxySpec) -> Vec<(FieldPath, &'static str)> {
     let written = serde_json::to_value(spec).unwrap_or_default();
-    let of_field = |(path, successor): &(&str, &'static str)| {
+    let of_field = |(path, replacement): &(&str, &'static str)| {
         let places = places(&written, path).into_iter();
-        places.map(|place| (place, *successor)).collect::<Vec<_>>()
+        places.map(|place| (place, *replacement)).collect::<Vec<_>>()
     };
     DEPRECATED.iter().flat_map(of_field).collect()
 }
 
-/// Every place of a written spec that a path means.
+/// Every field path in a serialised spec that matches `path`.
 fn places(written: &Value, path: &str) -> Vec<FieldPath> {
     let mut found = vec![(FieldPath::of("spec"), written)];
     for part in path.split('.') {
@@ -132,10 +132,10 @@ mod tests {
 
     use super::*;
 
-    /// Every property of the CRD is, or belongs to, or holds a field that is listed.
+    /// Every property of the CRD is a listed field, is nested in one, or contains one.
     #[test]
-    fn no_property_is_forgotten() {
-        /// What chooses among other fields, and does nothing alone.
+    fn every_property_is_covered() {
+        /// Union discriminators, which have no effect by themselves.
         const CHOICES: [&str; 2] = ["provider.type", "telemetry.accessLog.settings[].sinks[].type"];
         let properties = constraints(Kind::EnvoyProxy, "v1alpha1").into_iter().map(|line| line.path);
         for property in properties.filter_map(|path| path.strip_prefix("spec.").map(str::to_owned)) {

@@ -1,4 +1,4 @@
-//! Filters that are moved from their places.
+//! Resolves and validates `filterOrder`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use portcullis_model::{FilterMove, FilterPlace};
 use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 
-/// The moves, in the order in which they happen.
+/// The moves, in the order in which they are applied.
 pub(super) fn of(spec: &EnvoyProxySpec) -> Vec<FilterMove> {
     spec.filter_order.iter().filter_map(one).collect()
 }
@@ -24,16 +24,16 @@ fn one(position: &FilterPosition) -> Option<FilterMove> {
     Some(FilterMove { filter: position.name.as_str().into(), place })
 }
 
-/// Filters that would each come before the other: which one would be moved last is not asked.
+/// Reports a cycle in the ordering constraints, regardless of which move is applied last.
 pub(super) fn finding(spec: &EnvoyProxySpec) -> Option<Finding> {
     let cycle = cycle(&spec.filter_order)?;
     let path = FieldPath::of("spec").field("filterOrder");
     let names: Vec<&str> = cycle.iter().map(|name| name.as_str()).collect();
-    let message = format!("{path}: each of these would come before the next: {}", names.join(", "));
+    let message = format!("{path}: the order has a cycle: {}", names.join(", "));
     Some(Finding::new(&PROXY_VALUE, path, message))
 }
 
-/// Filters of which each is to come before the next, and the last is the first.
+/// A cycle: each filter must precede the next, and the last is the same as the first.
 fn cycle(positions: &[FilterPosition]) -> Option<Vec<&FilterName>> {
     let mut after: BTreeMap<&FilterName, BTreeSet<&FilterName>> = BTreeMap::new();
     for position in positions {
@@ -44,30 +44,30 @@ fn cycle(positions: &[FilterPosition]) -> Option<Vec<&FilterName>> {
         }
     }
     let starts: Vec<&FilterName> = after.keys().copied().collect();
-    starts.into_iter().find_map(|start| way_back(&after, start))
+    starts.into_iter().find_map(|start| cycle_through(&after, start))
 }
 
-/// The shortest way from a filter to itself.
-fn way_back<'p>(
+/// The shortest cycle through `start`, by breadth-first search.
+fn cycle_through<'p>(
     after: &BTreeMap<&'p FilterName, BTreeSet<&'p FilterName>>,
     start: &'p FilterName,
 ) -> Option<Vec<&'p FilterName>> {
     let mut seen = BTreeSet::new();
-    let mut ways = vec![vec![start]];
-    while !ways.is_empty() {
+    let mut paths = vec![vec![start]];
+    while !paths.is_empty() {
         let mut longer = Vec::new();
-        for way in ways {
-            for next in way.last().and_then(|last| after.get(last)).into_iter().flatten() {
-                let way: Vec<_> = way.iter().copied().chain([*next]).collect();
+        for path in paths {
+            for next in path.last().and_then(|last| after.get(last)).into_iter().flatten() {
+                let path: Vec<_> = path.iter().copied().chain([*next]).collect();
                 if *next == start {
-                    return Some(way);
+                    return Some(path);
                 }
                 if seen.insert(*next) {
-                    longer.push(way);
+                    longer.push(path);
                 }
             }
         }
-        ways = longer;
+        paths = longer;
     }
     None
 }

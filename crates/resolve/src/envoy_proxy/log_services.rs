@@ -1,4 +1,4 @@
-//! Services that access logs are sent to.
+//! Access log sinks that are remote services: OpenTelemetry and Envoy's ALS.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use portcullis_model::{FormatString, HeaderName, LogFormat, LogService, LogServi
 
 use super::effect::FieldEffect;
 use super::{collectors, tracing};
-use crate::backends::Speech;
+use crate::backends::RouteProtocol;
 use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 use crate::view::View;
 
-/// The field of services that are told by Envoy's own protocol.
+/// The field for sinks that use Envoy's access log service protocol.
 const ALS: &str = "telemetry.accessLog.settings[].sinks[].als";
 
-/// The services of a log that can be had.
+/// The usable service sinks of an access log.
 pub(super) fn of(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
     let has_als = view.engine().capabilities.envoy_proxy.get(ALS) == Some(&FieldEffect::Takes);
     let sinks = setting.sinks.iter();
@@ -32,7 +32,7 @@ pub(super) fn of(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting)
     services.collect()
 }
 
-/// Names of headers that are none.
+/// Reports invalid header names.
 pub(super) fn findings(setting: &AccessLogSetting, place: &FieldPath) -> Vec<Finding> {
     let sinks = setting.sinks.iter().enumerate();
     let headers = sinks.filter_map(|(index, sink)| Some((index, sink.als.as_ref()?.http.as_ref()?)));
@@ -41,7 +41,7 @@ pub(super) fn findings(setting: &AccessLogSetting, place: &FieldPath) -> Vec<Fin
         let AlsHeaders { request_headers, response_headers, response_trailers } = headers;
         let all = request_headers.iter().chain(response_headers).chain(response_trailers);
         all.filter(|name| HeaderName::new(name).is_none()).map(move |name| {
-            let message = format!("{path}: {name:?} is no header name");
+            let message = format!("{path}: {name:?} is not a valid header name");
             Finding::new(&PROXY_VALUE, path.clone(), message)
         })
     });
@@ -60,12 +60,12 @@ fn als(view: &View<'_>, proxy: &ObjectKey, sink: &AlsSink) -> Option<LogService>
         AlsType::Tcp => LogServiceKind::Connections,
         AlsType::Other(_) => return None,
     };
-    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, Speech::Grpc)?;
-    Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| usual_name(proxy)), kind })
+    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, RouteProtocol::Grpc)?;
+    Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| default_name(proxy)), kind })
 }
 
-/// What a log is called that has no name: as the object that asks for it.
-fn usual_name(proxy: &ObjectKey) -> Arc<str> {
+/// The default log name: that of the EnvoyProxy.
+fn default_name(proxy: &ObjectKey) -> Arc<str> {
     format!("{}/{}", proxy.namespace, proxy.name).into()
 }
 
@@ -84,15 +84,14 @@ fn open_telemetry(
         body,
         attributes,
     };
-    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, Speech::Grpc)?;
-    Some(LogService { cluster, name: usual_name(proxy), kind })
+    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, RouteProtocol::Grpc)?;
+    Some(LogService { cluster, name: default_name(proxy), kind })
 }
 
 /// A record's body, and its attributes.
 type Line = (Option<FormatString>, BTreeMap<Arc<str>, FormatString>);
 
-/// The body of a record and its attributes: text is the one, JSON the others, and what a format without a type says is
-/// both.
+/// The text format gives a record's body and the JSON format its attributes. A format without a type gives both.
 ///
 /// Source: `ProxyAccessLogFormat.type` field documentation.
 fn line(format: Option<&Format>) -> Option<Line> {

@@ -1,4 +1,4 @@
-//! What proxies log of themselves: the components that may have levels of their own are Envoy's.
+//! Validates the log levels of the proxy's own log. Only Envoy has per-component levels.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::effect::FieldEffect;
 use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_VALUE};
 use crate::finding::Finding;
 
-/// The level of all that has none of its own.
+/// The key of the level for components without their own.
 const DEFAULT: &str = "default";
 
 /// The components that Envoy 1.40 lists at `/logging`. It does not start with a level for any other.
@@ -23,11 +23,11 @@ const ENVOY_COMPONENTS: &str = "\
     oauth2 pool quic quic_stream rate_limit_quota rbac rds redis rocketmq router runtime secret sse \
     stats stats_sinks tap testing thrift tracing udp upstream wasm websocket";
 
-/// Components that an engine does not know, where it has levels at all.
+/// Reports components that the engine does not have, if log levels take effect at all.
 pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, FieldEffect>) -> Vec<Finding> {
     let has_levels =
         matches!(effects.get("logging.level"), Some(FieldEffect::Takes | FieldEffect::OfProcess));
-    let is_envoy = effects.get("filterOrder") != Some(&FieldEffect::OtherEngine);
+    let is_envoy = effects.get("bootstrap") != Some(&FieldEffect::OtherEngine);
     let levels = spec.logging.iter().flat_map(|logging| logging.level.keys());
     let unknown = levels.filter(|component| has_levels && &***component != DEFAULT);
     let unknown = unknown
@@ -40,7 +40,8 @@ pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, F
             let message = format!("{path}: Envoy has no such log component; it has {DEFAULT}, {known}");
             return Finding::new(&PROXY_VALUE, path, message);
         }
-        let message = format!("{path} has no effect: this engine logs all from the level of {DEFAULT} on");
+        let message =
+            format!("{path} has no effect: this engine uses the {DEFAULT} level for all components");
         Finding::new(&PROXY_FIELD_NOT_YET, path, message)
     };
     unknown.map(finding).collect()
@@ -53,26 +54,26 @@ mod tests {
     use super::*;
     use crate::engine::Engine;
 
-    /// Each component is named, where levels have an effect and it has none. Elsewhere the whole field is told.
+    /// Where levels take effect, each unsupported component is reported. Elsewhere the whole field is reported.
     #[test]
-    fn components_of_envoy_are_named_in_fleets_of_our_own() {
+    fn envoy_components_are_reported_in_native_fleets() {
         let spec: EnvoyProxySpec = serde_json::from_value(serde_json::json!({
             "logging": {"level": {"default": "info", "upstream": "debug", "admin": "off"}}
         }))
         .unwrap();
-        let told = |engine: Engine| -> Vec<String> {
+        let reported = |engine: Engine| -> Vec<String> {
             let findings = findings(&spec, &engine.capabilities.envoy_proxy);
             findings.iter().map(|finding| finding.path.to_string()).collect()
         };
         assert_eq!(
-            told(Engine::native_fleets(UpstreamScope::Anywhere)),
+            reported(Engine::native_fleets(UpstreamScope::Anywhere)),
             ["spec.logging.level.admin", "spec.logging.level.upstream"]
         );
-        assert_eq!(told(Engine::envoy_fleets(UpstreamScope::Anywhere)), [""; 0]);
-        assert_eq!(told(Engine::native_in_cluster(UpstreamScope::Anywhere)), [""; 0]);
+        assert_eq!(reported(Engine::envoy_fleets(UpstreamScope::Anywhere)), [""; 0]);
+        assert_eq!(reported(Engine::native_in_cluster(UpstreamScope::Anywhere)), [""; 0]);
     }
 
-    /// Envoy would end at once, so the EnvoyProxy is invalid.
+    /// Envoy would exit at startup, so the EnvoyProxy is invalid.
     #[test]
     fn a_component_that_envoy_lacks_is_invalid() {
         let levels =
@@ -80,10 +81,10 @@ mod tests {
         let spec: EnvoyProxySpec = serde_json::from_value(levels).unwrap();
         for engine in [Engine::envoy_from_files(), Engine::envoy_fleets(UpstreamScope::Anywhere)] {
             let findings = findings(&spec, &engine.capabilities.envoy_proxy);
-            let told: Vec<_> =
+            let reported: Vec<_> =
                 findings.iter().map(|found| (found.path.to_string(), found.cause.reason)).collect();
             let invalid = |name| (format!("spec.logging.level.{name}"), "InvalidParameters");
-            assert_eq!(told, [invalid("HTTP"), invalid("bogus")]);
+            assert_eq!(reported, [invalid("HTTP"), invalid("bogus")]);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Services that metrics are sent to. An Envoy knows them from its start on, so that they are a part of its bootstrap.
+//! Services that metrics are pushed to. Envoy needs them at startup, so they are part of its bootstrap.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use portcullis_api::envoy_proxy::telemetry::metrics::OpenTelemetryMetrics;
 use portcullis_model::{Cluster, EndpointAddress, Endpoints, MetricSink};
 use portcullis_store::Store;
 
-use super::process::OfProcess;
-use super::settings::Governing;
+use super::process::ProcessConfig;
+use super::settings::ProxyConfig;
 use super::{collectors, tracing, upstream_tls};
-use crate::backends::{ClusterOf, EndpointsOf, Speech};
+use crate::backends::{ClusterOf, EndpointsOf, RouteProtocol};
 use crate::engine::Engine;
 use crate::memo::Memo;
 use crate::view::View;
@@ -17,25 +17,25 @@ use crate::view::View;
 /// A service that metrics are sent to, and how it is reached.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetricCollector {
-    /// What it is told.
+    /// The sink's settings.
     pub sink: MetricSink,
-    /// How it is spoken to.
+    /// The cluster used to reach it.
     pub cluster: Arc<Cluster>,
-    /// Where it is, if that has to be resolved; addresses come by discovery.
+    /// Its endpoints, if they include DNS names. IP endpoints are sent by endpoint discovery.
     pub named: Option<Arc<Endpoints>>,
 }
 
-/// The services that can be had.
-pub(super) fn of(view: &View<'_>, governing: &Governing) -> Vec<MetricSink> {
-    let metrics = governing.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
+/// The metric sinks whose backend is usable.
+pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> {
+    let metrics = config.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let sinks = metrics.iter().flat_map(|metrics| &metrics.sinks);
     let written = sinks.filter_map(|sink| sink.open_telemetry.as_ref());
-    written.filter_map(|sink| service(view, governing, sink)).collect()
+    written.filter_map(|sink| service(view, config, sink)).collect()
 }
 
-fn service(view: &View<'_>, governing: &Governing, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
+fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
     Some(MetricSink {
-        cluster: collectors::cluster(view, &governing.proxy, &sink.backend_refs, Speech::Grpc)?,
+        cluster: collectors::cluster(view, &config.proxy, &sink.backend_refs, RouteProtocol::Grpc)?,
         headers: tracing::headers(&sink.headers),
         attributes: sink.resource_attributes.clone(),
         counter_deltas: sink.report_counters_as_deltas == Some(true),
@@ -43,9 +43,9 @@ fn service(view: &View<'_>, governing: &Governing, sink: &OpenTelemetryMetrics) 
     })
 }
 
-/// The same, with how they are reached.
-pub(crate) fn metric_collectors(view: &View<'_>, governing: &Governing) -> Vec<MetricCollector> {
-    let defaults = upstream_tls::defaults(&governing.spec, &view.engine().capabilities);
+/// The usable metric sinks, with their clusters.
+pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricCollector> {
+    let defaults = upstream_tls::defaults(&config.spec, &view.engine().capabilities);
     let collector = |sink: MetricSink| {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
         let is_name = |address: &EndpointAddress| matches!(address, EndpointAddress::Name { .. });
@@ -55,14 +55,15 @@ pub(crate) fn metric_collectors(view: &View<'_>, governing: &Governing) -> Vec<M
         let cluster = Arc::new(Cluster::new(own.key.clone(), tls));
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
-    of(view, governing).into_iter().map(collector).collect()
+    of(view, config).into_iter().map(collector).collect()
 }
 
-/// Where the process that serves all Gateways of a store tells its metrics; nowhere unless one EnvoyProxy governs them all.
+/// The metric collectors of a process that serves all Gateways. Empty unless all Gateways have the same EnvoyProxy
+/// settings.
 #[must_use]
 pub fn process_metric_collectors(store: &Store, engine: &Engine) -> Vec<MetricCollector> {
     let memo = Memo::default();
     let view = View::new(store, engine, &memo);
-    let governing = view.get(&OfProcess);
-    governing.as_ref().as_ref().map(|governing| metric_collectors(&view, governing)).unwrap_or_default()
+    let config = view.get(&ProcessConfig);
+    config.as_ref().as_ref().map(|config| metric_collectors(&view, config)).unwrap_or_default()
 }

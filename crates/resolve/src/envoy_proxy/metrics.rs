@@ -1,4 +1,4 @@
-//! What an EnvoyProxy says of how metrics are told, and what of it means nothing.
+//! Resolves and validates the metrics settings of an EnvoyProxy.
 
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
@@ -10,12 +10,12 @@ use crate::causes::{PROXY_FORMAT, PROXY_VALUE};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 
-/// Bytes of an answer from which on it may be compressed.
+/// The default and lowest response size, in bytes, at which compression starts.
 ///
 /// Source: `Compression.minContentLength` field documentation.
-const LEAST_COMPRESSED: u64 = 30;
+const MIN_COMPRESSED_BYTES: u64 = 30;
 
-/// How they are told to Prometheus. An Envoy has it from its bootstrap.
+/// The settings of the Prometheus endpoint. Envoy gets them from its bootstrap.
 pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     let prometheus = spec.telemetry.as_ref()?.metrics.as_ref()?.prometheus.as_ref()?;
     if prometheus.disable == Some(true) {
@@ -23,10 +23,10 @@ pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     }
     let gzip = prometheus.compression.as_ref().filter(|how| how.compression_type == CompressionType::Gzip)?;
     let least = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
-    Some(Exposition::Gzip(least.unwrap_or(LEAST_COMPRESSED)))
+    Some(Exposition::Gzip(least.unwrap_or(MIN_COMPRESSED_BYTES)))
 }
 
-/// What an Envoy would not start with, and what the engine lacks.
+/// Reports values with which Envoy would not start, and those that the engine does not support.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let Some(metrics) = metrics else { return Vec::new() };
@@ -42,24 +42,24 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
         let message = format!("{path}: {error}");
         Some(Finding::new(&PROXY_VALUE, path, message))
     });
-    let lacking = beyond_gzip(metrics, &path).filter(|_| !engine.every_telemetry_format);
-    patterns.chain(compression(metrics, &path)).chain(lacking).collect()
+    let unsupported = beyond_gzip(metrics, &path).filter(|_| !engine.every_telemetry_format);
+    patterns.chain(compression(metrics, &path)).chain(unsupported).collect()
 }
 
 fn beyond_gzip(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
     let path = path.fields("prometheus.compression.type");
-    let message = format!("{path}: this engine compresses by Gzip alone, so metrics are told as they are");
+    let message = format!("{path}: this engine supports only Gzip, so metrics are not compressed");
     (*kind != CompressionType::Gzip).then(|| Finding::new(&PROXY_FORMAT, path, message))
 }
 
 fn compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let least = metrics.prometheus.as_ref()?.compression.as_ref()?.min_content_length.as_ref()?;
     let too_large = |bytes| u32::try_from(bytes).is_err();
-    if least.bytes().is_some_and(|bytes| bytes >= LEAST_COMPRESSED && !too_large(bytes)) {
+    if least.bytes().is_some_and(|bytes| bytes >= MIN_COMPRESSED_BYTES && !too_large(bytes)) {
         return None;
     }
     let path = path.fields("prometheus.compression.minContentLength");
-    let message = format!("{path} must be from {LEAST_COMPRESSED} to {} bytes", u32::MAX);
+    let message = format!("{path} must be from {MIN_COMPRESSED_BYTES} to {} bytes", u32::MAX);
     Some(Finding::new(&PROXY_VALUE, path, message))
 }

@@ -1,17 +1,16 @@
-//! What is said about an EnvoyProxy.
+//! Validation and status of an EnvoyProxy.
 
 use portcullis_api::envoy_proxy::{EnvoyProxyAncestor, EnvoyProxySpec, EnvoyProxyStatus, RoutingType};
 use portcullis_api::gateway::Gateway;
 use portcullis_api::gateway_class::GatewayClass;
-use portcullis_api::names::{Group, KindName, Namespace, ObjectName};
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::arguments;
 use super::effect::FieldEffect;
-use super::process::OfProcess;
-use super::{access_logs, bootstrap, collectors, fields, logging, tuning, upstream_tls};
+use super::process::ProcessConfig;
+use super::{access_logs, bootstrap, collectors, fields, logging, options, upstream_tls};
 use crate::causes::{
     Cause, PROXY_DEPRECATED, PROXY_FIELD_ALWAYS, PROXY_FIELD_FOR_FLEETS, PROXY_FIELD_FOR_POLICIES,
     PROXY_FIELD_IGNORED, PROXY_FIELD_NOT_YET, PROXY_FIELD_OF_CLASS, PROXY_FIELD_OF_OTHER_ENGINE,
@@ -22,38 +21,40 @@ use crate::finding::{Conditions, Finding, condition, messages};
 use crate::gateway_classes::{Class, is_foreign};
 use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
+use crate::policies::ancestor_reference;
 use crate::view::View;
 
-/// How an EnvoyProxy fares on the engine, for one who was written for this controller or for another one.
+/// Validates an EnvoyProxy for the engine. `foreign` is whether the referring class was written for another
+/// controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Judged {
+pub(crate) struct ProxyValidationOf {
     pub(crate) proxy: ObjectKey,
     pub(crate) foreign: bool,
 }
 
-/// How an EnvoyProxy fares.
+/// The result of validating an EnvoyProxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Judgement {
-    /// There is none.
+pub(crate) enum ProxyValidation {
+    /// It does not exist.
     Missing,
-    /// Admission refuses it.
-    Malformed,
-    /// It is understood.
-    Read {
+    /// Admission rejected it.
+    Rejected,
+    /// Admission accepted it.
+    Admitted {
         /// Why it cannot be used.
-        refusals: Vec<Finding>,
-        /// What has no effect, or another than one might think.
+        errors: Vec<Finding>,
+        /// Fields that have no effect, or an unexpected one.
         notes: Vec<Finding>,
     },
 }
 
-impl Query for Judged {
-    type Value = Judgement;
+impl Query for ProxyValidationOf {
+    type Value = ProxyValidation;
 
-    fn compute(&self, view: &View<'_>) -> Judgement {
+    fn compute(&self, view: &View<'_>) -> ProxyValidation {
         let Some(proxy) = view.envoy_proxy(&self.proxy) else {
             let is_refused = view.refusal(&self.proxy).is_some();
-            return if is_refused { Judgement::Malformed } else { Judgement::Missing };
+            return if is_refused { ProxyValidation::Rejected } else { ProxyValidation::Missing };
         };
         let effects = &view.engine().capabilities.envoy_proxy;
         let mut findings: Vec<Finding> = fields::set(&proxy.spec)
@@ -76,26 +77,26 @@ impl Query for Judged {
         findings.extend(collectors::header_findings(&proxy.spec));
         findings.extend(logging::findings(&proxy.spec, effects));
         findings.extend(upstream_tls::findings(&proxy.spec, &view.engine().capabilities));
-        findings.extend(tuning::findings(&proxy.spec, &view.engine().capabilities));
-        findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, successor)| {
-            let message = format!("{path} is superseded by {successor}");
+        findings.extend(options::findings(&proxy.spec, &view.engine().capabilities));
+        findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, replacement)| {
+            let message = format!("{path} is deprecated in favour of {replacement}");
             Finding::new(&PROXY_DEPRECATED, path, message)
         }));
-        let (refusals, notes) =
+        let (errors, notes) =
             findings.into_iter().partition(|finding| finding.cause.reason == PROXY_VALUE.reason);
-        Judgement::Read { refusals, notes }
+        ProxyValidation::Admitted { errors, notes }
     }
 }
 
-/// What is said of a field that is set.
+/// The finding for a field that is set, if it does not simply take effect.
 fn of_field(effect: FieldEffect, foreign: bool, path: FieldPath) -> Option<Finding> {
     let (cause, what): (&'static Cause, _) = match effect {
         FieldEffect::Takes | FieldEffect::OfProcess => return None,
         FieldEffect::OtherEngine if foreign => (&PROXY_FIELD_IGNORED, "has no effect on this engine"),
-        FieldEffect::OtherEngine => (&PROXY_FIELD_OF_OTHER_ENGINE, "is not for this engine"),
+        FieldEffect::OtherEngine => (&PROXY_FIELD_OF_OTHER_ENGINE, "is not supported by this engine"),
         FieldEffect::NotYet => (&PROXY_FIELD_NOT_YET, "has no effect yet"),
         FieldEffect::ForPolicies => {
-            (&PROXY_FIELD_FOR_POLICIES, "has no effect: the policies that use it are not read yet")
+            (&PROXY_FIELD_FOR_POLICIES, "has no effect: the policies that use it are not supported yet")
         }
         FieldEffect::ForFleets => {
             (&PROXY_FIELD_FOR_FLEETS, "has no effect: this proxy serves all Gateways in one process")
@@ -106,7 +107,7 @@ fn of_field(effect: FieldEffect, foreign: bool, path: FieldPath) -> Option<Findi
     Some(Finding::new(cause, path, message))
 }
 
-/// Containers listen on the ports of listeners, which need no privilege: none is moved out of the way.
+/// Containers always listen on the listeners' own ports. That needs no privileges, so ports are never remapped.
 fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
     const FIELD: &str = "provider.kubernetes.useListenerPortAsContainerPort";
     let settings = spec.provider.as_ref()?.kubernetes.as_ref()?;
@@ -117,7 +118,7 @@ fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
     })
 }
 
-/// Values that the CRD admits and that mean nothing.
+/// Reports values that the CRD accepts but that are invalid.
 fn values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     let path = FieldPath::of("spec");
@@ -135,67 +136,69 @@ fn values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     findings
 }
 
-/// The status of an EnvoyProxy: an entry for each GatewayClass and Gateway of ours that uses it.
+/// The status of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(proxy) = view.envoy_proxy(key) else { return Outcome::default() };
     let users = users(view, key);
     let generation = proxy.metadata.generation.unwrap_or(1);
     let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
     for user in &users {
-        let judged = view.get(&Judged { proxy: key.clone(), foreign: user.foreign });
-        let Judgement::Read { refusals, notes } = judged.as_ref() else { continue };
-        let conditions = conditions(generation, refusals, notes);
+        let validation = view.get(&ProxyValidationOf { proxy: key.clone(), foreign: user.foreign });
+        let ProxyValidation::Admitted { errors, notes } = validation.as_ref() else { continue };
+        let conditions = conditions(generation, errors, notes);
         ancestors.extend(
             user.reference.clone().map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions }),
         );
-        findings.extend(refusals.iter().chain(notes).cloned());
-        findings.extend(of_class_alone(&proxy.spec, &user.key));
+        findings.extend(errors.iter().chain(notes).cloned());
+        findings.extend(class_only_fields(&proxy.spec, &user.key));
     }
     if !users.is_empty() {
-        findings.extend(not_of_process(view, key, &proxy.spec));
-        // What backends come to may depend on what governs them all: it is asked here, where nothing else depends on it.
+        findings.extend(process_wide_fields(view, key, &proxy.spec));
+        // Resolving a backend can read the process-wide settings, which depend on validation. Checking backends
+        // here, and not during validation, avoids a cycle.
         findings.extend(collectors::findings(view, key, &proxy.spec));
     }
     if users.is_empty() {
         findings.push(Finding::plain(&PROXY_UNUSED, FieldPath::ROOT));
     }
-    ancestors.extend(left_behind(view, key, &users));
+    ancestors.extend(stale_ancestors(view, key, &users));
     let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
     Outcome::new(key, status, &findings)
 }
 
-/// What has an effect only on all Gateways of a class together.
-fn of_class_alone(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
+/// Reports fields that take effect only on a GatewayClass.
+fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding> {
     let without_effect = user.kind == Kind::Gateway && spec.merge_gateways == Some(true);
     without_effect.then(|| {
-        let message = format!("spec.mergeGateways has no effect on {user} alone");
+        let message = format!("spec.mergeGateways has no effect on {user}: set it on the GatewayClass");
         Finding::new(&PROXY_FIELD_OF_CLASS, FieldPath::of("spec").field("mergeGateways"), message)
     })
 }
 
-/// What is about the process, where the EnvoyProxy does not govern all that it serves.
-fn not_of_process(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+/// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
+fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
     let mut set = fields::set(spec);
     set.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
     if set.is_empty() {
         return Vec::new();
     }
-    let governs = view.get(&OfProcess);
-    if governs.as_ref().as_ref().is_some_and(|governing| governing.is_made_of(key)) {
+    let process_config = view.get(&ProcessConfig);
+    if process_config.as_ref().as_ref().is_some_and(|config| config.is_made_of(key)) {
         return Vec::new();
     }
     let finding = |(_, path): (&str, FieldPath)| {
-        let message =
-            format!("{path} has no effect: it does not hold for all Gateways, which share what it is about");
+        let message = format!(
+            "{path} has no effect: it is process-wide, and the Gateways of this process have different settings"
+        );
         Finding::new(&PROXY_FIELD_FOR_FLEETS, path, message)
     };
     set.into_iter().map(finding).collect()
 }
 
-fn conditions(generation: i64, refusals: &[Finding], notes: &[Finding]) -> Vec<Condition> {
+fn conditions(generation: i64, errors: &[Finding], notes: &[Finding]) -> Vec<Condition> {
     let mut conditions = Conditions::at(generation);
-    conditions.resolved(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", refusals);
+    conditions.resolved(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
     let deprecated: Vec<&Finding> =
         notes.iter().filter(|finding| finding.cause == &PROXY_DEPRECATED).collect();
     if !deprecated.is_empty() {
@@ -205,8 +208,12 @@ fn conditions(generation: i64, refusals: &[Finding], notes: &[Finding]) -> Vec<C
     conditions.finish()
 }
 
-/// The status of an EnvoyProxy that admission refuses.
-pub(crate) fn refused_status(view: &View<'_>, key: &ObjectKey, conditions: &[Condition]) -> EnvoyProxyStatus {
+/// The status of an EnvoyProxy that admission rejected.
+pub(crate) fn rejected_status(
+    view: &View<'_>,
+    key: &ObjectKey,
+    conditions: &[Condition],
+) -> EnvoyProxyStatus {
     let references = users(view, key).into_iter().filter_map(|user| user.reference);
     let ancestors = references
         .map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions: conditions.to_vec() })
@@ -214,31 +221,31 @@ pub(crate) fn refused_status(view: &View<'_>, key: &ObjectKey, conditions: &[Con
     EnvoyProxyStatus { ancestors }
 }
 
-/// One of ours that refers to an EnvoyProxy.
+/// A managed GatewayClass or Gateway that refers to an EnvoyProxy.
 struct User {
     key: ObjectKey,
     reference: Option<ParentRef>,
     foreign: bool,
 }
 
-/// Who of ours refers to an EnvoyProxy.
+/// The managed GatewayClasses and Gateways that refer to an EnvoyProxy.
 fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<User> {
     let classes = view.referring(Kind::GatewayClass, proxy).into_iter().filter_map(|key| {
         let class = view.gateway_class(&key)?;
         let foreign = foreign_class(view, &class)?;
-        Some(User { reference: reference(&key), key, foreign })
+        Some(User { reference: ancestor_reference(&key), key, foreign })
     });
     let mut users: Vec<User> = classes.collect();
     users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
         let gateway = view.gateway(&key).filter(|gateway| asks_for_parameters(gateway))?;
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
         let foreign = class.as_ref().as_ref()?.foreign;
-        Some(User { reference: reference(&key), key, foreign })
+        Some(User { reference: ancestor_reference(&key), key, foreign })
     }));
     users
 }
 
-/// Whether a class of ours was written for another controller; nothing of another's class.
+/// Whether a managed class was written for another controller. `None` if we do not manage the class.
 fn foreign_class(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
     let ours = view.engine().owns(class.spec.controller_name.as_str());
     ours.then(|| is_foreign(view, class))
@@ -248,20 +255,10 @@ fn asks_for_parameters(gateway: &Gateway) -> bool {
     gateway.spec.infrastructure.as_ref().is_some_and(|infrastructure| infrastructure.parameters_ref.is_some())
 }
 
-fn reference(key: &ObjectKey) -> Option<ParentRef> {
-    Some(ParentRef {
-        group: Group::gateway_api(),
-        kind: KindName::new(key.kind.as_str()).ok()?,
-        namespace: Namespace::new(key.namespace.clone()).ok(),
-        name: ObjectName::new(key.name.clone()).ok()?,
-        section_name: None,
-        port: None,
-    })
-}
-
-/// Entries of what uses the EnvoyProxy no longer, without conditions: they are to go. The entries name no controller,
-/// so those of other controllers are told by what they are about: it is there, and it is not ours.
-fn left_behind(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyProxyAncestor> {
+/// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the writer to remove
+/// them. Entries name no controller, so one is left to another controller if its object exists and we do not manage
+/// it.
+fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyProxyAncestor> {
     let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
     let mut stale: Vec<ObjectKey> = entries
         .map(|ancestor| match ancestor.kind {
@@ -269,16 +266,17 @@ fn left_behind(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyP
             _ => ancestor,
         })
         .filter(|ancestor| users.iter().all(|user| user.key != *ancestor))
-        .filter(|ancestor| !is_of_another(view, ancestor))
+        .filter(|ancestor| !is_managed_elsewhere(view, ancestor))
         .collect();
     stale.dedup();
     let entry = |ancestor: &ObjectKey| {
-        reference(ancestor).map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions: Vec::new() })
+        ancestor_reference(ancestor)
+            .map(|ancestor_ref| EnvoyProxyAncestor { ancestor_ref, conditions: Vec::new() })
     };
     stale.iter().filter_map(entry).collect()
 }
 
-fn is_of_another(view: &View<'_>, ancestor: &ObjectKey) -> bool {
+fn is_managed_elsewhere(view: &View<'_>, ancestor: &ObjectKey) -> bool {
     match ancestor.kind {
         Kind::GatewayClass => {
             view.gateway_class(ancestor).is_some_and(|class| foreign_class(view, &class).is_none())

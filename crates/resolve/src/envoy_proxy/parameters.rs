@@ -1,4 +1,4 @@
-//! What a `parametersRef` leads to.
+//! Resolves the `parametersRef` of a GatewayClass or Gateway.
 
 use portcullis_api::gateway::Gateway;
 use portcullis_api::gateway_class::GatewayClass;
@@ -7,43 +7,43 @@ use portcullis_api::spelling::nearest;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_store::PARAMETERS_NAMESPACE;
 
-use super::outcome::{Judged, Judgement};
+use super::outcome::{ProxyValidation, ProxyValidationOf};
 use crate::causes::{
     CLASS_PARAMETERS, CLASS_PARAMETERS_IGNORED, Cause, GATEWAY_PARAMETERS, GATEWAY_PARAMETERS_IGNORED,
 };
 use crate::finding::{Finding, messages};
 use crate::view::View;
 
-/// What a `parametersRef` leads to.
+/// A resolved `parametersRef`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Parameters {
-    /// The EnvoyProxy that governs.
+    /// The referenced EnvoyProxy, if it can be used.
     pub(crate) proxy: Option<ObjectKey>,
     /// Why the reference cannot be used, or that it has no effect.
     pub(crate) finding: Option<Finding>,
 }
 
 impl Parameters {
-    /// Whether whoever has the reference is refused for it.
-    pub(crate) fn refuse(&self) -> bool {
+    /// Whether the reference makes the referring object invalid.
+    pub(crate) fn is_invalid(&self) -> bool {
         self.finding.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }
 }
 
-/// A reference, and what is said of it where it stands.
+/// A `parametersRef`, with the causes to report on the referring object.
 struct Reference<'a> {
     group: &'a str,
     kind: &'a str,
     namespace: &'a str,
     name: &'a str,
     path: FieldPath,
-    /// Whether whoever has it was written for another controller.
+    /// Whether the class was written for another controller.
     foreign: bool,
     refused: &'static Cause,
     ignored: &'static Cause,
 }
 
-/// What a GatewayClass refers to. Where the reference names no namespace, `default` is meant.
+/// Resolves a GatewayClass's `parametersRef`. Its namespace defaults to `default`.
 pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> Parameters {
     let Some(parameters) = &class.spec.parameters_ref else { return Parameters::default() };
     let namespace =
@@ -63,7 +63,7 @@ pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> 
     )
 }
 
-/// What a Gateway refers to, in its own namespace.
+/// Resolves a Gateway's `parametersRef`, in the Gateway's namespace.
 pub(crate) fn of_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, foreign: bool) -> Parameters {
     let infrastructure = gateway.spec.infrastructure.as_ref();
     let Some(parameters) = infrastructure.and_then(|infrastructure| infrastructure.parameters_ref.as_ref())
@@ -96,21 +96,21 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         let is_misspelt =
             group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
         let cause = if reference.foreign && !is_misspelt { reference.ignored } else { reference.refused };
-        return unusable(cause, format!("{kind} {name} is not a kind of parameters"));
+        return unusable(cause, format!("{kind} {name} is not a supported kind of parameters"));
     }
     let proxy = ObjectKey::new(Kind::EnvoyProxy, namespace, name);
-    let judged = view.get(&Judged { proxy: proxy.clone(), foreign: reference.foreign });
-    match judged.as_ref() {
-        Judgement::Missing => {
+    let validation = view.get(&ProxyValidationOf { proxy: proxy.clone(), foreign: reference.foreign });
+    match validation.as_ref() {
+        ProxyValidation::Missing => {
             unusable(reference.refused, format!("EnvoyProxy {namespace}/{name} does not exist"))
         }
-        Judgement::Malformed => {
+        ProxyValidation::Rejected => {
             unusable(reference.refused, format!("EnvoyProxy {namespace}/{name} is invalid"))
         }
-        Judgement::Read { refusals, .. } if !refusals.is_empty() => {
-            let message = format!("EnvoyProxy {namespace}/{name}: {}", messages(refusals));
+        ProxyValidation::Admitted { errors, .. } if !errors.is_empty() => {
+            let message = format!("EnvoyProxy {namespace}/{name}: {}", messages(errors));
             unusable(reference.refused, message)
         }
-        Judgement::Read { .. } => Parameters { proxy: Some(proxy), finding: None },
+        ProxyValidation::Admitted { .. } => Parameters { proxy: Some(proxy), finding: None },
     }
 }

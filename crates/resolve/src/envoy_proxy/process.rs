@@ -1,4 +1,4 @@
-//! What governs a process that serves all Gateways: what governs each of them alike.
+//! Process-wide settings, for a process that serves all Gateways. They apply only if all Gateways agree.
 
 use std::sync::Arc;
 
@@ -6,18 +6,18 @@ use portcullis_api::envoy_proxy::{EnvoyProxySpec, RoutingType};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_store::Store;
 
-use super::settings::{Effective, Governing};
+use super::settings::{ProxyConfig, ProxyConfigOf};
 use crate::engine::Engine;
 use crate::gateway_classes::Class;
 use crate::memo::{Memo, Query};
 use crate::view::View;
 
-/// What governs all Gateways of ours alike; nothing if some are governed otherwise, or by nothing.
+/// The configuration that all managed Gateways have in common. `None` if any has a different one, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct OfProcess;
+pub(crate) struct ProcessConfig;
 
-impl Query for OfProcess {
-    type Value = Option<Arc<Governing>>;
+impl Query for ProcessConfig {
+    type Value = Option<Arc<ProxyConfig>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let is_ours = |gateway: &ObjectKey| {
@@ -25,8 +25,8 @@ impl Query for OfProcess {
             class.is_some_and(|name| view.get(&Class { name }).is_some())
         };
         let gateways = view.all(Kind::Gateway).into_iter().filter(is_ours);
-        let mut each = gateways.map(|gateway| match view.get(&Effective { gateway }).as_ref() {
-            Ok(governing) => governing.clone(),
+        let mut each = gateways.map(|gateway| match view.get(&ProxyConfigOf { gateway }).as_ref() {
+            Ok(config) => config.clone(),
             Err(_) => None,
         });
         let first = each.next()??;
@@ -34,7 +34,7 @@ impl Query for OfProcess {
     }
 }
 
-/// Whether requests to Services go to their own addresses. Endpoints are shared by all Gateways, which have to agree.
+/// Whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RoutesToServices;
 
@@ -42,17 +42,17 @@ impl Query for RoutesToServices {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
-        let governing = view.get(&OfProcess);
-        let routing = governing.as_ref().as_ref().and_then(|governing| governing.spec.routing_type.as_ref());
+        let config = view.get(&ProcessConfig);
+        let routing = config.as_ref().as_ref().and_then(|config| config.spec.routing_type.as_ref());
         routing == Some(&RoutingType::Service)
     }
 }
 
-/// What the EnvoyProxies of a store say of a process that serves all its Gateways; nothing where they do not say the same
-/// for all of them.
+/// The EnvoyProxy settings of a process that serves all Gateways in the store. `None` unless they are the same for
+/// all Gateways.
 #[must_use]
 pub fn process_settings(store: &Store, engine: &Engine) -> Option<Arc<EnvoyProxySpec>> {
     let memo = Memo::default();
-    let governing = View::new(store, engine, &memo).get(&OfProcess);
-    governing.as_ref().as_ref().map(|governing| Arc::new(governing.spec.clone()))
+    let config = View::new(store, engine, &memo).get(&ProcessConfig);
+    config.as_ref().as_ref().map(|config| Arc::new(config.spec.clone()))
 }

@@ -1,4 +1,4 @@
-//! What governs a Gateway, and what of it has an effect.
+//! The EnvoyProxy configuration of a Gateway, and the settings derived from it.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -9,37 +9,37 @@ use portcullis_api::{Object, ObjectKey};
 use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, RouteOrder, Tuning};
 
 use super::parameters::of_gateway;
-use super::{access_logs, tuning, upstream_tls};
+use super::{access_logs, options, upstream_tls};
 use crate::gateway_classes::Class;
 use crate::memo::Query;
 use crate::view::View;
 
-/// The EnvoyProxy that governs a Gateway: its own over that of its class. Nothing if neither has one that can be used.
+/// A Gateway's own EnvoyProxy merged over that of its class. `None` if neither has a usable one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Effective {
+pub(crate) struct ProxyConfigOf {
     pub(crate) gateway: ObjectKey,
 }
 
-/// What governs a Gateway.
+/// The EnvoyProxy configuration of a Gateway.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Governing {
-    /// The more specific one of those that it is made of.
+pub(crate) struct ProxyConfig {
+    /// The more specific of the EnvoyProxies that it was merged from.
     pub(crate) proxy: ObjectKey,
-    /// The other one, if two make one.
-    below: Option<ObjectKey>,
+    /// The class's EnvoyProxy, if two were merged.
+    base: Option<ObjectKey>,
     pub(crate) spec: EnvoyProxySpec,
 }
 
-impl Governing {
-    /// Whether an EnvoyProxy is one of those that it is made of.
+impl ProxyConfig {
+    /// Whether `proxy` contributed to this configuration.
     pub(crate) fn is_made_of(&self, proxy: &ObjectKey) -> bool {
-        self.proxy == *proxy || self.below.as_ref() == Some(proxy)
+        self.proxy == *proxy || self.base.as_ref() == Some(proxy)
     }
 }
 
-impl Query for Effective {
-    /// Or why the two do not make one.
-    type Value = Result<Option<Arc<Governing>>, String>;
+impl Query for ProxyConfigOf {
+    /// The error explains why the merged spec is invalid.
+    type Value = Result<Option<Arc<ProxyConfig>>, String>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let Some(gateway) = view.gateway(&self.gateway) else { return Ok(None) };
@@ -48,22 +48,23 @@ impl Query for Effective {
         let read = |proxy: Option<&ObjectKey>| {
             let proxy = proxy?.clone();
             let spec = view.envoy_proxy(&proxy)?.spec.clone();
-            Some(Governing { proxy, below: None, spec })
+            Some(ProxyConfig { proxy, base: None, spec })
         };
         let last_good = || {
             let proxy = view.last_good_parameters(&class.name)?;
             let key = Object::EnvoyProxy(Arc::clone(proxy)).key();
-            Some(Governing { proxy: key, below: None, spec: proxy.spec.clone() })
+            Some(ProxyConfig { proxy: key, base: None, spec: proxy.spec.clone() })
         };
-        let of_class = if class.refused { last_good() } else { read(class.parameters.as_ref()) };
+        let of_class =
+            if class.has_invalid_parameters { last_good() } else { read(class.parameters.as_ref()) };
         let own = of_gateway(view, &self.gateway, &gateway, class.foreign).proxy;
         let own = read(own.as_ref().filter(|_| !class.merges));
         match (of_class, own) {
             (Some(class), Some(own)) => match class.spec.under(&own.spec) {
                 Ok(spec) => {
                     let merges = !matches!(own.spec.merge_type, None | Some(MergeType::Replace));
-                    let below = merges.then_some(class.proxy);
-                    Ok(Some(Arc::new(Governing { proxy: own.proxy, below, spec })))
+                    let base = merges.then_some(class.proxy);
+                    Ok(Some(Arc::new(ProxyConfig { proxy: own.proxy, base, spec })))
                 }
                 Err(found) => {
                     let found: Vec<String> =
@@ -76,26 +77,26 @@ impl Query for Effective {
     }
 }
 
-/// What of it has an effect.
+/// The settings derived from a Gateway's EnvoyProxy configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SettingsOf {
     pub(crate) gateway: ObjectKey,
 }
 
-/// What an EnvoyProxy asks for, or what holds without one.
+/// Settings from an EnvoyProxy, or the defaults without one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// How rules are tried.
+    /// The order in which rules are matched.
     pub(crate) route_order: RouteOrder,
-    /// Which default addresses the Gateway is bound to; all if it is not said.
+    /// Restricts the default addresses that the Gateway binds. `None` allows both families.
     ip_family: Option<IpFamily>,
-    /// The certificate for backends that ask for one, and the EnvoyProxy that names it.
+    /// The client certificate for backends, and the EnvoyProxy that refers to it.
     pub(crate) client_certificate: Option<(ObjectKey, SecretObjectRef)>,
-    /// Its defaults for TLS to backends.
+    /// The defaults for backend TLS.
     pub(crate) backend_tls: Option<Arc<BackendTlsDefaults>>,
-    /// What is logged of its requests, connections and flows.
+    /// The access logs for requests, connections and UDP flows.
     pub(crate) access_logs: Arc<[AccessLog]>,
-    /// What proxies do beside serving.
+    /// Filter order, metrics and tracing.
     pub(crate) tuning: Arc<Tuning>,
 }
 
@@ -103,9 +104,9 @@ impl Query for SettingsOf {
     type Value = Settings;
 
     fn compute(&self, view: &View<'_>) -> Settings {
-        let governing = view.get(&Effective { gateway: self.gateway.clone() });
-        let Ok(Some(governing)) = governing.as_ref() else { return Settings::default() };
-        let spec = &governing.spec;
+        let config = view.get(&ProxyConfigOf { gateway: self.gateway.clone() });
+        let Ok(Some(config)) = config.as_ref() else { return Settings::default() };
+        let spec = &config.spec;
         let certificate = spec.backend_tls.as_ref().and_then(|tls| tls.client_certificate_ref.clone());
         Settings {
             route_order: match spec.preserve_route_order {
@@ -114,9 +115,9 @@ impl Query for SettingsOf {
             },
             ip_family: spec.ip_family.clone(),
             backend_tls: upstream_tls::defaults(spec, &view.engine().capabilities),
-            access_logs: access_logs::of(view, governing),
-            tuning: tuning::of(view, &self.gateway, governing),
-            client_certificate: certificate.map(|reference| (governing.proxy.clone(), reference)),
+            access_logs: access_logs::of(view, config),
+            tuning: options::of(view, &self.gateway, config),
+            client_certificate: certificate.map(|reference| (config.proxy.clone(), reference)),
         }
     }
 }
@@ -127,7 +128,7 @@ impl Settings {
         self.tuning.collectors(&self.access_logs)
     }
 
-    /// What engines in a network of their own bind.
+    /// The wildcard addresses that a fleet's proxies bind.
     ///
     /// Source: `EnvoyProxySpec.ipFamily` field documentation: IPv4 only, unless it says otherwise.
     pub(crate) fn wildcards(&self) -> Vec<IpAddr> {
@@ -139,7 +140,7 @@ impl Settings {
         }
     }
 
-    /// Whether a Gateway that asks for no address is bound to this one.
+    /// Whether a Gateway without `spec.addresses` binds this default address.
     pub(crate) fn admits(&self, address: &IpAddr) -> bool {
         match &self.ip_family {
             Some(IpFamily::Ipv4) => address.is_ipv4(),

@@ -1,4 +1,4 @@
-//! Traces: what an EnvoyProxy asks to be traced, and what of it cannot be.
+//! Resolves and validates the tracing settings of an EnvoyProxy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FormatString, HeaderName, Sampler, Share, SpanNames, Tag, Tracer, Tracing};
 
 use super::access_logs;
-use super::collectors::{self, traces_speech};
-use super::settings::Governing;
+use super::collectors::{self, tracing_protocol};
+use super::settings::ProxyConfig;
 use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_FORMAT, PROXY_VALUE};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
@@ -24,13 +24,13 @@ fn written(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
     spec.telemetry.as_ref()?.tracing.as_ref()
 }
 
-/// What is traced of a Gateway's requests; nothing while nobody can be told.
-pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, governing: &Governing) -> Option<Tracing> {
+/// The tracing settings of a Gateway. `None` if there is no usable collector.
+pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Option<Tracing> {
     let written =
-        written(&governing.spec).filter(|written| is_spoken(written, &view.engine().capabilities))?;
+        written(&config.spec).filter(|written| is_supported(written, &view.engine().capabilities))?;
     let provider = &written.provider;
-    let speech = traces_speech(&provider.provider_type);
-    let collector = collectors::cluster(view, &governing.proxy, &provider.backend_refs, speech)?;
+    let route_protocol = tracing_protocol(&provider.provider_type);
+    let collector = collectors::cluster(view, &config.proxy, &provider.backend_refs, route_protocol)?;
     Some(Tracing {
         collector,
         tracer: tracer(provider)?,
@@ -50,7 +50,7 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, governing: &Governing) ->
     })
 }
 
-fn is_spoken(written: &api::Tracing, engine: &Capabilities) -> bool {
+fn is_supported(written: &api::Tracing, engine: &Capabilities) -> bool {
     engine.every_telemetry_format || written.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
@@ -85,7 +85,7 @@ fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     })
 }
 
-/// Headers that are sent along. A block of YAML ends in a line's end, which is not meant.
+/// Headers sent to a collector. Values are trimmed, because a YAML block scalar ends in an unintended newline.
 pub(super) fn headers(written: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
     let header = |header: &SinkHeader| {
         Some((HeaderName::new(header.name.as_str())?, header.value.trim_ascii().into()))
@@ -108,7 +108,7 @@ fn sampler(written: &api::Sampler) -> Option<Sampler> {
     })
 }
 
-/// `tags` go before `customTags` of the same name.
+/// `tags` override `customTags` of the same name.
 fn tags(written: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
     let custom = written.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom(tag)?)));
     let formatted = written
@@ -136,27 +136,27 @@ fn custom(tag: &CustomTag) -> Option<Tag> {
     })
 }
 
-/// What of it means nothing, and what has no effect.
+/// Reports invalid settings, and those without effect.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let Some(written) = written(spec) else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.tracing");
     let mut findings = formats(written, &path, engine);
-    let senseless = written.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
-    findings.extend(senseless.map(|(name, _)| {
+    let invalid = written.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
+    findings.extend(invalid.map(|(name, _)| {
         let path = path.field("customTags").field(name);
-        let message = format!("{path} does not tell its source, or one that is none");
+        let message = format!("{path} has a missing or invalid source");
         Finding::new(&PROXY_VALUE, path, message)
     }));
     let provider = path.field("provider");
-    if !is_spoken(written, engine) {
+    if !is_supported(written, engine) {
         let path = provider.field("type");
-        let message = format!("{path}: this engine tells OpenTelemetry alone, so nothing is traced");
+        let message = format!("{path}: this engine supports only OpenTelemetry, so nothing is traced");
         findings.push(Finding::new(&PROXY_FORMAT, path, message));
     } else if written.provider.service_name.is_some()
         && written.provider.provider_type == TracingProviderType::Zipkin
     {
         let path = provider.field("serviceName");
-        let message = format!("{path} has no effect: to Zipkin an Envoy is known by its cluster");
+        let message = format!("{path} has no effect: Envoy reports its cluster name to Zipkin");
         findings.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
     }
     findings

@@ -1,4 +1,4 @@
-//! Of which release of the Gateway API a cluster's CRDs are.
+//! Checks the bundle version of a cluster's Gateway API CRDs.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
@@ -9,29 +9,29 @@ use crate::causes::BUNDLE_VERSION_UNKNOWN;
 use crate::finding::Finding;
 use crate::view::View;
 
-/// The releases whose CRDs are known: v1.4 to v1.7, with any patch.
+/// The supported releases: v1.4 to v1.7, with any patch version.
 const KNOWN_MINORS: RangeInclusive<u32> = 4..=7;
 
-/// A finding if a CRD does not tell that it is of a release that is known.
+/// Reports CRDs whose bundle version is missing or unsupported.
 ///
 /// Source: `GatewayClassConditionStatusSupportedVersion` field documentation.
 pub(super) fn unknown(view: &View<'_>) -> Option<Finding> {
     let versions = view.bundle_versions()?;
     if versions.is_empty() {
-        return Some(finding(
-            "it cannot be told of which release the CRDs are: they may not be read".to_owned(),
-        ));
+        return Some(finding("the CRDs' version is unknown, because they cannot be read".to_owned()));
     }
     let unknown = |(_, version): &(&Kind, &Option<_>)| !version.as_deref().is_some_and(is_known);
     let mut unknown = versions.iter().filter(unknown);
     let (kind, version) = unknown.next()?;
     let mut message = match version {
-        Some(version) => format!("the CRD of {kind} is of {version}, and v1.4 to v1.7 are known"),
-        None => format!("the CRD of {kind} has no annotation that tells its bundle version"),
+        Some(version) => {
+            format!("the CRD of {kind} has version {version}, but only v1.4 to v1.7 are supported")
+        }
+        None => format!("the CRD of {kind} has no bundle version annotation"),
     };
     let others = unknown.count();
     if others > 0 {
-        let _ = write!(message, "; {others} other CRDs of the Gateway API are of no known version either");
+        let _ = write!(message, "; {others} other Gateway API CRDs also have no supported version");
     }
     Some(finding(message))
 }
@@ -40,7 +40,7 @@ fn finding(message: String) -> Finding {
     Finding::new(&BUNDLE_VERSION_UNKNOWN, FieldPath::default(), message)
 }
 
-/// Whether a bundle version, such as `v1.7.0`, is of a release that is known.
+/// Whether a bundle version, such as `v1.7.0`, is supported.
 fn is_known(version: &str) -> bool {
     let minor = version.strip_prefix("v1.").and_then(|rest| rest.split('.').next());
     minor.and_then(|minor| minor.parse().ok()).is_some_and(|minor| KNOWN_MINORS.contains(&minor))

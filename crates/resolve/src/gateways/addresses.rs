@@ -1,4 +1,4 @@
-//! The addresses of a Gateway: what it asks for, and what became of it.
+//! The addresses of a Gateway: those requested, those assigned, and whether they are bound.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::finding::Finding;
 use crate::memo::Query;
 use crate::view::View;
 
-/// What a Gateway's `spec.addresses` come to.
+/// Resolves a Gateway's `spec.addresses`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Addresses {
     pub(crate) gateway: ObjectKey,
@@ -24,46 +24,47 @@ pub(crate) struct Addresses {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AddressPlan {
-    /// What to bind, in order, each once.
+    /// The addresses to bind, in order and without duplicates.
     pub(crate) bind: Vec<IpAddr>,
-    /// Those of them that entries name by value.
-    pub(crate) wanted: Vec<IpAddr>,
-    /// What entries name by value and another Gateway was allotted: it is not bound.
+    /// The addresses to bind that the spec requests by value.
+    pub(crate) requested: Vec<IpAddr>,
+    /// Requested addresses that were assigned to another Gateway. They are not bound.
     pub(crate) taken: Vec<IpAddr>,
-    /// What entries name by value and no Service of the Gateway's fleet has.
+    /// Requested addresses that no Service of the Gateway's fleet has.
     pub(crate) missing: Vec<IpAddr>,
-    /// Where clients reach the Gateway, in order, each once.
-    pub(crate) reached: Vec<Reached>,
-    /// Some entry asks for a routability, so that the status tells it of each address.
+    /// Where clients reach the Gateway, in order and without duplicates.
+    pub(crate) reachable: Vec<ReachableAddress>,
+    /// Whether any entry requests a routability. The status then shows it for every address.
     pub(crate) routable: bool,
-    /// Whether an entry can be satisfied is not known yet.
+    /// Whether it is still unknown if some entry can be satisfied.
     pub(crate) undecided: bool,
-    /// Entries of a type, or with a value, that cannot be had: they refuse the Gateway.
+    /// Entries with an unsupported type or value. They make the Gateway invalid.
     pub(crate) unsupported: Vec<Finding>,
-    /// Entries whose routability is not met: they are left out.
+    /// Entries whose routability cannot be satisfied. They are skipped.
     pub(crate) unassigned: Vec<Finding>,
 }
 
-/// Where clients reach a Gateway, and which of them.
+/// An address at which clients reach a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reached {
-    pub(crate) at: Place,
-    /// As the status says it.
+pub(crate) struct ReachableAddress {
+    pub(crate) at: AddressLocation,
+    /// The routability shown in the status.
     pub(crate) routability: &'static str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// Where it is bound, unless this machine lacks the address.
-    Here(IpAddr),
-    /// At something before this machine that passes traffic on.
-    Before(PublishedAddress),
+pub(crate) enum AddressLocation {
+    /// A locally bound address, provided that this machine has it.
+    Local(IpAddr),
+    /// The address of a load balancer or Service in front of the proxy.
+    Published(PublishedAddress),
 }
 
-/// Who claims routability satisfies this one of the conformance suite's, and no other of its prefix (GEP-5093).
+/// The conformance suite's routability. An implementation that claims routability must satisfy it, and no other
+/// value with its prefix (GEP-5093).
 const SENTINEL: &str = "testing.x-k8s.io/sentinel";
 
-/// The routability of an entry as far as it can be had. An empty one leaves it open.
+/// The routability of an entry, if it is supported. Empty means unspecified.
 fn routability(address: &GatewayAddress) -> Option<&'static str> {
     match address.routability.as_deref().unwrap_or_default() {
         "" => Some(""),
@@ -85,8 +86,8 @@ impl Query for Addresses {
                 let given =
                     view.default_addresses(&self.gateway).into_iter().filter(|ip| !ip.is_unspecified());
                 let given = || given.map(PublishedAddress::Ip).collect();
-                let reached = view.fleet_addresses(fleet).map_or_else(given, <[PublishedAddress]>::to_vec);
-                (settings.wildcards(), Some(reached))
+                let reachable = view.fleet_addresses(fleet).map_or_else(given, <[PublishedAddress]>::to_vec);
+                (settings.wildcards(), Some(reachable))
             }
             None => {
                 let mut defaults = view.default_addresses(&self.gateway);
@@ -94,9 +95,9 @@ impl Query for Addresses {
                 (defaults, view.published().map(<[PublishedAddress]>::to_vec))
             }
         };
-        let supply = Supply {
+        let sources = AddressSources {
             defaults,
-            is_elsewhere: fleet.is_some(),
+            in_fleet: fleet.is_some(),
             published,
             taken: view.taken(&self.gateway),
             in_cluster: view.in_cluster(&self.gateway),
@@ -104,45 +105,45 @@ impl Query for Addresses {
             has_cluster: view.engine().source != Source::Files,
         };
         let routable = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
-        // Until the fleet has a Service nobody can say where it is reached.
+        // The fleet's addresses are unknown until it has a Service.
         let undecided = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
         let mut plan = AddressPlan { routable, undecided, ..AddressPlan::default() };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
-            plan.add(&supply, address, &FieldPath::of("spec").field("addresses").index(index));
+            plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
         if gateway.spec.addresses.is_empty() {
-            plan.add_defaults(&supply, "");
+            plan.add_defaults(&sources, "");
         }
-        if supply.is_elsewhere {
-            plan.bind = supply.defaults; // where it is reached says nothing of it
+        if sources.in_fleet {
+            plan.bind = sources.defaults; // a fleet always binds the wildcard addresses
         }
-        plan.bind = once_each(&plan.bind);
-        plan.wanted = once_each(&plan.wanted);
-        plan.reached = once_each(&plan.reached);
+        plan.bind = deduplicated(&plan.bind);
+        plan.requested = deduplicated(&plan.requested);
+        plan.reachable = deduplicated(&plan.reachable);
         plan
     }
 }
 
-/// From where addresses come.
-struct Supply<'a> {
-    /// What Gateways get that name none.
+/// The addresses available to a Gateway.
+struct AddressSources<'a> {
+    /// The addresses to bind if the spec requests none.
     defaults: Vec<IpAddr>,
-    /// Where those are reached, unless directly.
+    /// The external addresses of the defaults, if clients do not reach them directly.
     published: Option<Vec<PublishedAddress>>,
-    /// Whether it is bound in a network of its own, so that no entry says what is bound.
-    is_elsewhere: bool,
-    /// What this Gateway cannot have, though its spec names it.
+    /// Whether a fleet serves the Gateway. The spec then does not affect what is bound.
+    in_fleet: bool,
+    /// Requested addresses that another Gateway has.
     taken: &'a [IpAddr],
-    /// The addresses of its own Services; none while they are not known.
+    /// The addresses of the Gateway's own Services. `None` while unknown.
     in_cluster: Option<&'a [IpAddr]>,
-    /// What the entries name by value.
+    /// The addresses that the spec requests by value.
     named: Vec<IpAddr>,
-    /// Whether there are Services at all.
+    /// Whether the source is a cluster, so that Services exist.
     has_cluster: bool,
 }
 
-impl Supply<'_> {
-    /// Published addresses that an entry asks for: all of them if it names none.
+impl AddressSources<'_> {
+    /// The published addresses that satisfy an entry: all of its type if it has no value.
     fn published(&self, address: &GatewayAddress) -> Vec<PublishedAddress> {
         let value = address.value.as_deref().unwrap_or_default();
         let fits = |published: &&PublishedAddress| match (published, &address.address_type) {
@@ -159,7 +160,7 @@ impl Supply<'_> {
     }
 }
 
-fn once_each<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
+fn deduplicated<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
     let mut once = Vec::with_capacity(items.len());
     for item in items {
         if !once.contains(item) {
@@ -170,93 +171,100 @@ fn once_each<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
 }
 
 impl AddressPlan {
-    /// Source: `GatewaySpec.addresses`, GEP-5093: each entry is judged alone.
-    fn add(&mut self, supply: &Supply<'_>, address: &GatewayAddress, path: &FieldPath) {
-        let refuse = |message: String| Finding::new(&ADDRESS_UNSUPPORTED, path.clone(), message);
-        let published = supply.published(address);
+    /// Source: `GatewaySpec.addresses`, GEP-5093: each entry is evaluated independently.
+    fn add(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
+        let reject = |message: String| Finding::new(&ADDRESS_UNSUPPORTED, path.clone(), message);
+        let published = sources.published(address);
         if address.address_type != AddressType::IpAddress && published.is_empty() {
             self.unsupported
-                .push(refuse(format!("addresses of type {} cannot be had", address.address_type)));
+                .push(reject(format!("addresses of type {} are not supported", address.address_type)));
             return;
         }
         let routability = match routability(address) {
-            Some(CLUSTER_ROUTABILITY) => return self.add_in_cluster(supply, address, path),
+            Some(CLUSTER_ROUTABILITY) => return self.add_in_cluster(sources, address, path),
             Some(routability) => routability,
             None => {
-                let asked = address.routability.as_deref().unwrap_or_default();
+                let requested = address.routability.as_deref().unwrap_or_default();
                 return self
-                    .leave_out(path, format!("{path} asks for routability {asked}, which cannot be had"));
+                    .skip(path, format!("{path} requests routability {requested}, which is not supported"));
             }
         };
         if !published.is_empty() {
-            self.bind.extend(&supply.defaults);
-            self.reached
-                .extend(published.into_iter().map(|at| Reached { at: Place::Before(at), routability }));
+            self.bind.extend(&sources.defaults);
+            self.reachable.extend(
+                published
+                    .into_iter()
+                    .map(|at| ReachableAddress { at: AddressLocation::Published(at), routability }),
+            );
             return;
         }
         match address.value.as_deref() {
-            None | Some("") => self.add_defaults(supply, routability),
+            None | Some("") => self.add_defaults(sources, routability),
             Some(value) => match value.parse() {
-                Ok(address) if supply.taken.contains(&address) => self.taken.push(address),
-                Ok(address) if supply.is_elsewhere => self.missing.push(address),
-                // What is left open is told as it is.
-                Ok(address) if supply.in_cluster.unwrap_or_default().contains(&address) => {
-                    self.bind.extend(&supply.defaults);
-                    self.reached.push(Reached { at: Place::Here(address), routability: CLUSTER_ROUTABILITY });
+                Ok(address) if sources.taken.contains(&address) => self.taken.push(address),
+                Ok(address) if sources.in_fleet => self.missing.push(address),
+                // The entry requests no routability, so the status shows the actual one.
+                Ok(address) if sources.in_cluster.unwrap_or_default().contains(&address) => {
+                    self.bind.extend(&sources.defaults);
+                    self.reachable.push(ReachableAddress {
+                        at: AddressLocation::Local(address),
+                        routability: CLUSTER_ROUTABILITY,
+                    });
                 }
                 Ok(address) => {
                     self.bind.push(address);
-                    self.wanted.push(address);
-                    self.reached.push(Reached { at: Place::Here(address), routability });
+                    self.requested.push(address);
+                    self.reachable
+                        .push(ReachableAddress { at: AddressLocation::Local(address), routability });
                 }
-                Err(_) => self.unsupported.push(refuse(format!("{value:?} is no IP address"))),
+                Err(_) => self.unsupported.push(reject(format!("{value:?} is not an IP address"))),
             },
         }
     }
 
-    /// An address of the cluster's ServiceCIDR: that of a Service of the Gateway's own, which leads to where it is
-    /// bound.
-    fn add_in_cluster(&mut self, supply: &Supply<'_>, address: &GatewayAddress, path: &FieldPath) {
-        let Some(own) = supply.in_cluster else {
-            self.undecided |= supply.has_cluster;
-            if !supply.has_cluster {
-                self.leave_out(path, format!("{path} asks for an address of a cluster, and there is none"));
+    /// Satisfies cluster routability with the cluster IP of one of the Gateway's own Services, which forwards to
+    /// the bound address.
+    fn add_in_cluster(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
+        let Some(own) = sources.in_cluster else {
+            self.undecided |= sources.has_cluster;
+            if !sources.has_cluster {
+                self.skip(path, format!("{path} requests a cluster address, but there is no cluster"));
             }
             return;
         };
         let found = match address.is_open() {
-            true => own.iter().find(|ip| !supply.named.contains(ip)),
+            true => own.iter().find(|ip| !sources.named.contains(ip)),
             false => own.iter().find(|ip| address.ip() == Some(**ip)),
         };
         match found {
             Some(ip) => {
-                self.bind.extend(&supply.defaults);
-                self.reached.push(Reached { at: Place::Here(*ip), routability: CLUSTER_ROUTABILITY });
+                self.bind.extend(&sources.defaults);
+                self.reachable.push(ReachableAddress {
+                    at: AddressLocation::Local(*ip),
+                    routability: CLUSTER_ROUTABILITY,
+                });
             }
             None => {
-                self.leave_out(
-                    path,
-                    format!("{path} asks for an address that no Service of the Gateway has"),
-                );
+                self.skip(path, format!("{path} requests an address that no Service of the Gateway has"));
             }
         }
     }
 
-    fn leave_out(&mut self, path: &FieldPath, message: String) {
+    fn skip(&mut self, path: &FieldPath, message: String) {
         self.unassigned.push(Finding::new(&ADDRESSES_PARTLY_ASSIGNED, path.clone(), message));
     }
 
-    fn add_defaults(&mut self, supply: &Supply<'_>, routability: &'static str) {
-        self.bind.extend(&supply.defaults);
-        let places: Vec<Place> = match &supply.published {
-            Some(published) => published.iter().cloned().map(Place::Before).collect(),
-            None => supply.defaults.iter().copied().map(Place::Here).collect(),
+    fn add_defaults(&mut self, sources: &AddressSources<'_>, routability: &'static str) {
+        self.bind.extend(&sources.defaults);
+        let places: Vec<AddressLocation> = match &sources.published {
+            Some(published) => published.iter().cloned().map(AddressLocation::Published).collect(),
+            None => sources.defaults.iter().copied().map(AddressLocation::Local).collect(),
         };
-        self.reached.extend(places.into_iter().map(|at| Reached { at, routability }));
+        self.reachable.extend(places.into_iter().map(|at| ReachableAddress { at, routability }));
     }
 }
 
-/// What the engine says about a port of a Gateway.
+/// Whether the engine has bound a port of a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Binding {
     pub(crate) gateway: ObjectKey,
@@ -266,17 +274,17 @@ pub(crate) struct Binding {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Bound {
-    /// On every address that this machine has.
+    /// It is bound on every address that this machine has.
     Yes,
-    /// The engine has not reported on all of them.
+    /// The engine has not reported on every address yet.
     Pending,
-    /// Nobody is there who could bind it.
-    Awaits(Arc<str>),
-    /// The engine refuses what is to be served there.
-    Refused(String),
-    /// On one at least the port is in use or not permitted.
+    /// No proxy is running that could bind it.
+    Waiting(Arc<str>),
+    /// The engine rejected the port's configuration.
+    Rejected(String),
+    /// On at least one address the port is in use or not permitted.
     Unavailable(String),
-    /// The Gateway has no address, or this machine has none of those it names.
+    /// The Gateway has no address, or this machine has none of the requested ones.
     NoAddress,
 }
 
@@ -287,7 +295,7 @@ impl Query for Binding {
         let plan = view.get(&Addresses { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
         if let Some(what) = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_awaits(fleet)) {
-            return Bound::Awaits(Arc::clone(what));
+            return Bound::Waiting(Arc::clone(what));
         }
         let (mut refusals, mut refused, mut pending, mut bound) = (Vec::new(), None, false, false);
         for ip in &plan.bind {
@@ -295,7 +303,7 @@ impl Query for Binding {
             match view.bind_outcome(fleet.as_ref().as_ref(), address) {
                 None => pending = true,
                 Some(BindOutcome::Bound) => bound = true,
-                // No fault of the listener: the rest is served, and the Gateway says so.
+                // Not the listener's fault: the other addresses are served, and the Gateway's status reports it.
                 Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }) => {}
                 Some(BindOutcome::Failed { failure: BindFailure::Refused, message }) => {
                     refused = Some(message);
@@ -303,8 +311,8 @@ impl Query for Binding {
                 Some(BindOutcome::Failed { message, .. }) => refusals.push(message),
             }
         }
-        if let Some(words) = refused.filter(|_| refusals.is_empty()) {
-            return Bound::Refused(words.to_string());
+        if let Some(message) = refused.filter(|_| refusals.is_empty()) {
+            return Bound::Rejected(message.to_string());
         }
         match (refusals.is_empty(), pending, bound) {
             (false, _, _) => Bound::Unavailable(refusals.join("; ")),

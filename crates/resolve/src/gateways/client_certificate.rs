@@ -1,4 +1,4 @@
-//! The certificate that a Gateway shows to backends.
+//! The client certificate that a Gateway presents to backends.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use crate::grants::Referrer;
 use crate::memo::Query;
 use crate::view::View;
 
-/// The certificate that a Gateway shows to backends to which TLS is spoken, or why it shows none though it names
-/// one: backends that ask for one refuse the connection then.
+/// The client certificate for TLS backends, or why the referenced one cannot be used. In that case none is
+/// presented, and backends that require one reject the connection.
 ///
-/// That of the Gateway itself, else that of the EnvoyProxy that governs it. Source:
+/// The Gateway's own reference takes precedence over its EnvoyProxy's. Source:
 /// `GatewayBackendTLS.clientCertificateRef` field documentation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClientCertificate {
@@ -40,7 +40,7 @@ impl Query for ClientCertificate {
     }
 }
 
-/// The certificate that an object refers to; what is said where it cannot be used stands at `path` of the Gateway.
+/// Loads the certificate that `referrer` refers to. An error is reported at `path` of the Gateway.
 fn read(
     view: &View<'_>,
     referrer: &ObjectKey,

@@ -1,14 +1,14 @@
-//! Which engines serve a Gateway, where each has its own.
+//! Which fleet serves a Gateway.
 
 use portcullis_api::{Kind, ObjectKey};
 
-use super::OurGateway;
+use super::ManagedGateway;
 use crate::engine::Placement;
 use crate::memo::Query;
 use crate::view::View;
 
-/// The fleet of a Gateway of ours: its own, or that of the class that merges its Gateways. Nothing where engines share the
-/// network of one machine.
+/// The owner of a managed Gateway's fleet: the Gateway itself, or its class if that merges Gateways. `None` if the
+/// engine runs on one machine and not in fleets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FleetOf {
     pub(crate) gateway: ObjectKey,
@@ -21,8 +21,8 @@ impl Query for FleetOf {
         if view.engine().placement != Placement::Fleets {
             return None;
         }
-        let standing = view.get(&OurGateway { key: self.gateway.clone() });
-        let class = &standing.as_ref().as_ref()?.class;
+        let info = view.get(&ManagedGateway { key: self.gateway.clone() });
+        let class = &info.as_ref().as_ref()?.class;
         Some(match class.merges {
             true => ObjectKey::new(Kind::GatewayClass, "", std::sync::Arc::clone(&class.name)),
             false => self.gateway.clone(),

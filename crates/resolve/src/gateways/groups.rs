@@ -1,4 +1,5 @@
-//! Gateways that share addresses, or that their class merges: their listeners are judged, and served, together.
+//! Groups of Gateways that share addresses or are merged. Their listeners are checked for conflicts, and served,
+//! together.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,12 +7,12 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 
-use super::{Addresses, FleetOf, OurGateway, is_eligible};
-use crate::age::Seniority;
+use super::{Addresses, FleetOf, ManagedGateway, is_eligible};
+use crate::age::CreationOrder;
 use crate::memo::Query;
 use crate::view::View;
 
-/// Gateways that share addresses or are merged, directly or through others, the oldest first.
+/// Gateways that share addresses or are merged, directly or transitively, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) members: Vec<Member>,
@@ -20,27 +21,27 @@ pub(crate) struct Group {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) gateway: ObjectKey,
-    /// Those of all Gateways that it is merged with.
+    /// Its addresses, including those of the Gateways that it is merged with.
     pub(crate) addresses: Vec<IpAddr>,
     /// The class that merges its Gateways, if it does.
     merged: Option<Arc<str>>,
-    /// The engines that serve it, where those of other Gateways are elsewhere.
+    /// The fleet that serves it, if the engine runs in fleets.
     pub(crate) fleet: Option<ObjectKey>,
 }
 
-/// What two Gateways have to do with each other.
+/// How two Gateways are related.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Relation {
-    /// Nothing.
+    /// They share nothing.
     Apart,
-    /// They happen to take what comes to one address.
+    /// They receive traffic on the same address.
     Shared,
-    /// Their listeners are as those of one (EnvoyProxy `mergeGateways`).
+    /// They are merged into one set of listeners (EnvoyProxy `mergeGateways`).
     Merged,
 }
 
 impl Member {
-    /// Whether sockets of the Gateway take what comes to an address: its own, or the unspecified one of its
+    /// Whether the Gateway receives traffic sent to `address`: it binds that address, or the wildcard of its
     /// family.
     pub(crate) fn covers(&self, address: IpAddr) -> bool {
         self.addresses
@@ -50,7 +51,7 @@ impl Member {
 }
 
 impl Group {
-    /// What names the group in queries: its oldest Gateway.
+    /// The oldest Gateway, which identifies the group in queries.
     pub(crate) fn leader(&self) -> Option<&ObjectKey> {
         self.members.first().map(|member| &member.gateway)
     }
@@ -60,7 +61,7 @@ impl Group {
         self.members.iter().map(|member| member.gateway.clone()).collect()
     }
 
-    /// What two members have to do with each other.
+    /// How two members, given by index, are related.
     pub(crate) fn relation(&self, one: usize, other: usize) -> Relation {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
             return Relation::Apart;
@@ -74,7 +75,7 @@ impl Group {
     }
 }
 
-/// The group of a Gateway; a Gateway that is not served is alone.
+/// The group of a Gateway. A Gateway that is not served forms a group of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct GroupOf {
     pub(crate) gateway: ObjectKey,
@@ -99,7 +100,7 @@ impl Query for GroupOf {
     }
 }
 
-/// Every group, by each of its members.
+/// All groups, indexed by member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Groups;
 
@@ -107,17 +108,17 @@ impl Query for Groups {
     type Value = BTreeMap<ObjectKey, Arc<Group>>;
 
     fn compute(&self, view: &View<'_>) -> BTreeMap<ObjectKey, Arc<Group>> {
-        let mut gateways: Vec<(Seniority, Member)> = Vec::new();
+        let mut gateways: Vec<(CreationOrder, Member)> = Vec::new();
         for gateway in view.all(Kind::Gateway) {
-            let standing = view.get(&OurGateway { key: gateway.clone() });
-            if let Some(standing) = standing.as_ref()
+            let info = view.get(&ManagedGateway { key: gateway.clone() });
+            if let Some(info) = info.as_ref()
                 && is_eligible(view, &gateway)
             {
                 let addresses = view.get(&Addresses { gateway: gateway.clone() }).bind.clone();
-                let merged = standing.class.merges.then(|| Arc::clone(&standing.class.name));
+                let merged = info.class.merges.then(|| Arc::clone(&info.class.name));
                 let fleet = (*view.get(&FleetOf { gateway: gateway.clone() })).clone();
                 let member = Member { gateway, addresses, merged, fleet };
-                gateways.push((standing.seniority.clone(), member));
+                gateways.push((info.creation_order.clone(), member));
             }
         }
         gateways.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -134,7 +135,7 @@ impl Query for Groups {
     }
 }
 
-/// Gives merged Gateways the addresses of all of them, in their order.
+/// Gives each merged Gateway the addresses of all Gateways that it is merged with, in order.
 fn pool_addresses(members: &mut [Member]) {
     let mut pools: BTreeMap<Arc<str>, Vec<IpAddr>> = BTreeMap::new();
     for member in members.iter() {
@@ -149,8 +150,9 @@ fn pool_addresses(members: &mut [Member]) {
     }
 }
 
-/// Splits Gateways into those connected by common addresses of one network; each part keeps the order. What is merged has its
-/// addresses in common, and what is merged without any has nothing that could be served.
+/// Splits Gateways into components connected by shared addresses within one network, keeping their order. Merged
+/// Gateways have the same addresses, so they end up together unless they have none, in which case nothing is
+/// served.
 fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     let mut sets = DisjointSets((0..members.len()).collect());
     let mut holders: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
@@ -174,7 +176,7 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     parts.into_values().collect()
 }
 
-/// Each element's parent; roots are their own.
+/// Union-find: each element's parent. A root is its own parent.
 struct DisjointSets(Vec<usize>);
 
 impl DisjointSets {

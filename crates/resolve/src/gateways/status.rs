@@ -1,4 +1,4 @@
-//! What is said about a Gateway.
+//! The status and diagnostics of a Gateway.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
 
-use super::addresses::{AddressPlan, Place};
-use super::{Addresses, ClientCertificate, FleetOf, OurGateway, Standing, is_eligible};
-use crate::backend_tls::Unapplied;
+use super::addresses::{AddressLocation, AddressPlan};
+use super::{Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway, is_eligible};
+use crate::aggregate::Total;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
     CLASS_MISSING, CLASS_REFUSED, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT,
@@ -18,17 +18,17 @@ use crate::causes::{
     NAMESPACE_SELECTOR,
 };
 use crate::client_validation::is_insecure;
+use crate::engine_rejections;
 use crate::finding::{Conditions, Finding, condition, messages};
-use crate::listener_sets::GoodSets;
+use crate::listener_sets::AttachedSetCount;
 use crate::listeners::{self, DeclaredListeners, ListenerState, ListenerStates, Programmed};
 use crate::memo::Query;
-use crate::namespaces::selector_fault;
+use crate::namespaces::selector_error;
 use crate::outcome::{Outcome, Status};
-use crate::refused_by_engine;
-use crate::tally::Total;
+use crate::policies::UnappliedPolicies;
 use crate::view::View;
 
-/// Whether a Gateway of ours is programmed.
+/// Whether a managed Gateway is programmed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct GatewayProgrammed {
     pub(crate) gateway: ObjectKey,
@@ -38,8 +38,8 @@ pub(crate) struct GatewayProgrammed {
 pub(crate) enum ProgrammedState {
     Yes,
     Pending,
-    /// There is no engine yet that could serve it.
-    Awaits(Arc<str>),
+    /// No proxy is running yet that could serve it.
+    Waiting(Arc<str>),
     No(&'static Cause, Arc<str>),
 }
 
@@ -59,11 +59,11 @@ impl Query for GatewayProgrammed {
             return ProgrammedState::No(&ADDRESS_NOT_USABLE, message.into());
         }
         let awaited = states.iter().find_map(|state| match &state.programmed {
-            Programmed::Awaits(what) => Some(Arc::clone(what)),
+            Programmed::Waiting(what) => Some(Arc::clone(what)),
             _ => None,
         });
         if let Some(what) = awaited {
-            ProgrammedState::Awaits(what)
+            ProgrammedState::Waiting(what)
         } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
             ProgrammedState::Yes
         } else if states.iter().any(|state| state.programmed == Programmed::Pending) {
@@ -75,42 +75,44 @@ impl Query for GatewayProgrammed {
 }
 
 impl GatewayProgrammed {
-    /// What a Gateway is that is reached nowhere, unless that is because of what it asks for.
+    /// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
     fn without_address(&self, view: &View<'_>, plan: &AddressPlan) -> Option<ProgrammedState> {
-        let asks_in_vain = !plan.unsupported.is_empty() || !plan.taken.is_empty() || !plan.missing.is_empty();
-        if !plan.reached.is_empty() || (asks_in_vain && !plan.undecided) {
+        let has_unusable_request =
+            !plan.unsupported.is_empty() || !plan.taken.is_empty() || !plan.missing.is_empty();
+        if !plan.reachable.is_empty() || (has_unusable_request && !plan.undecided) {
             return None;
         }
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        // What keeps its fleet from being made keeps it from an address as well.
+        // Whatever blocks the creation of its fleet also blocks its address.
         let awaited = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_awaits(fleet));
         Some(match awaited {
-            Some(what) => ProgrammedState::Awaits(Arc::clone(what)),
+            Some(what) => ProgrammedState::Waiting(Arc::clone(what)),
             None if plan.undecided => ProgrammedState::Pending,
             None => ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into()),
         })
     }
 }
 
-/// Which addresses that are asked for by value cannot be used, if any.
+/// Describes the requested addresses that cannot be used, if any.
 fn unusable(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let foreign: Vec<IpAddr> =
-        plan.wanted.iter().copied().filter(|ip| is_foreign(view, gateway, *ip)).collect();
+        plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
     let reasons = [
         ("addresses that this machine does not have", &foreign),
-        ("addresses that other Gateways were given", &plan.taken),
+        ("addresses assigned to other Gateways", &plan.taken),
         ("addresses that no Service of the Gateway has", &plan.missing),
     ];
-    let told = reasons.iter().filter(|(_, addresses)| !addresses.is_empty()).map(|(reason, addresses)| {
-        let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        format!("{reason}: {}", list.join(", "))
-    });
-    let told: Vec<String> = told.collect();
-    (!told.is_empty()).then(|| told.join("; "))
+    let messages =
+        reasons.iter().filter(|(_, addresses)| !addresses.is_empty()).map(|(reason, addresses)| {
+            let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+            format!("{reason}: {}", list.join(", "))
+        });
+    let messages: Vec<String> = messages.collect();
+    (!messages.is_empty()).then(|| messages.join("; "))
 }
 
-fn is_foreign(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
+fn is_not_local(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
     let listeners = view.get(&DeclaredListeners { owner: gateway.clone() });
     listeners.iter().any(|listener| {
         listener.transports().iter().any(|transport| {
@@ -124,10 +126,12 @@ fn is_foreign(view: &View<'_>, gateway: &ObjectKey, ip: IpAddr) -> bool {
 /// The status of a Gateway.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(gateway) = view.gateway(key) else { return Outcome::default() };
-    let standing = view.get(&OurGateway { key: key.clone() });
-    let Some(standing) = standing.as_ref() else {
-        let message =
-            format!("GatewayClass {} does not exist or is not ours", gateway.spec.gateway_class_name);
+    let info = view.get(&ManagedGateway { key: key.clone() });
+    let Some(info) = info.as_ref() else {
+        let message = format!(
+            "GatewayClass {} does not exist or belongs to another controller",
+            gateway.spec.gateway_class_name
+        );
         let finding = Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
         return Outcome::new(key, None, &[finding]);
     };
@@ -137,13 +141,13 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         conditions: Conditions::at(gateway.metadata.generation.unwrap_or(1)),
         findings: Vec::new(),
     };
-    writer.accepted(standing);
-    writer.programmed(standing);
+    writer.accepted(info);
+    writer.programmed(info);
     writer.resolved();
     writer.addresses_assigned();
     writer.insecure(&gateway);
     writer.unapplied();
-    writer.refused_by_engine();
+    writer.engine_rejections();
     writer.notes(&gateway);
     let Writer { conditions, mut findings, .. } = writer;
     findings.extend(listeners::findings(view, key));
@@ -151,7 +155,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         addresses: addresses(view, key),
         conditions: conditions.finish(),
         listeners: listeners::statuses(view, key, gateway.metadata.generation.unwrap_or(1)),
-        attached_listener_sets: Some(view.get(&Total(GoodSets { gateway: key.clone() })).sum),
+        attached_listener_sets: Some(view.get(&Total(AttachedSetCount { gateway: key.clone() })).sum),
     };
     Outcome::new(key, Some(Status::Gateway(status)), &findings)
 }
@@ -162,15 +166,17 @@ fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> 
         return Vec::new();
     }
     let plan = view.get(&Addresses { gateway: gateway.clone() });
-    let shown = plan.reached.iter().filter_map(|reached| {
-        let (address_type, value) = match &reached.at {
-            Place::Here(ip) if is_foreign(view, gateway, *ip) => return None,
-            Place::Here(ip) | Place::Before(PublishedAddress::Ip(ip)) => {
+    let shown = plan.reachable.iter().filter_map(|reachable| {
+        let (address_type, value) = match &reachable.at {
+            AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => return None,
+            AddressLocation::Local(ip) | AddressLocation::Published(PublishedAddress::Ip(ip)) => {
                 (AddressType::IpAddress, ip.to_string().into())
             }
-            Place::Before(PublishedAddress::Hostname(name)) => (AddressType::Hostname, Arc::clone(name)),
+            AddressLocation::Published(PublishedAddress::Hostname(name)) => {
+                (AddressType::Hostname, Arc::clone(name))
+            }
         };
-        let routability = plan.routable.then(|| reached.routability.into());
+        let routability = plan.routable.then(|| reachable.routability.into());
         Some(GatewayStatusAddress { address_type, value, routability })
     });
     shown.collect()
@@ -184,25 +190,25 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    fn refuse(&mut self, condition_type: &'static str, finding: Finding) {
+    fn reject(&mut self, condition_type: &'static str, finding: Finding) {
         self.conditions.no(condition_type, finding.cause.reason, finding.message.clone());
         self.findings.push(finding);
     }
 
-    /// The reasons rank InvalidParameters, UnsupportedAddress, ListenersNotValid.
-    fn accepted(&mut self, standing: &Standing) {
+    /// Reasons in order of precedence: InvalidParameters, UnsupportedAddress, ListenersNotValid.
+    fn accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
-        if standing.class.refused {
+        if info.class.has_invalid_parameters {
             self.findings
                 .push(Finding::plain(&CLASS_REFUSED, FieldPath::of("spec").field("gatewayClassName")));
             self.conditions.pending(condition::ACCEPTED, CLASS_REFUSED.rule.summary);
             return;
         }
         self.findings.extend(plan.unsupported.iter().cloned());
-        if let Some(parameters) = &standing.parameters {
+        if let Some(parameters) = &info.parameters {
             self.findings.push(parameters.clone());
         }
-        if let Some(parameters) = standing.parameters.as_ref().filter(|_| standing.parameters_refuse()) {
+        if let Some(parameters) = info.parameters.as_ref().filter(|_| info.has_invalid_parameters()) {
             self.conditions.no(condition::ACCEPTED, parameters.cause.reason, parameters.message.clone());
             return;
         }
@@ -236,8 +242,8 @@ impl Writer<'_> {
         (good, bad)
     }
 
-    fn programmed(&mut self, standing: &Standing) {
-        if standing.class.refused {
+    fn programmed(&mut self, info: &GatewayInfo) {
+        if info.class.has_invalid_parameters {
             self.conditions.pending(condition::PROGRAMMED, CLASS_REFUSED.rule.summary);
             return;
         }
@@ -249,17 +255,17 @@ impl Writer<'_> {
                 self.conditions
                     .pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
             }
-            ProgrammedState::Awaits(what) => {
+            ProgrammedState::Waiting(what) => {
                 self.conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(what));
             }
             ProgrammedState::No(cause, message) => {
                 let finding = Finding::new(cause, FieldPath::of("spec"), message.clone());
-                self.refuse(condition::PROGRAMMED, finding);
+                self.reject(condition::PROGRAMMED, finding);
             }
         }
     }
 
-    /// Always written, and without effect on the other two.
+    /// ResolvedRefs is always written and does not affect Accepted or Programmed.
     fn resolved(&mut self) {
         let mut unresolved = Vec::new();
         let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
@@ -276,7 +282,7 @@ impl Writer<'_> {
             }
         }
         if !names.is_empty() {
-            let message = format!("references of listeners are not resolved: {}", names.join(", "));
+            let message = format!("listeners with unresolved references: {}", names.join(", "));
             let path = FieldPath::of("spec").field("listeners");
             unresolved.push(Finding::new(&GATEWAY_LISTENERS_NOT_RESOLVED, path, message));
         }
@@ -285,26 +291,26 @@ impl Writer<'_> {
         self.findings.extend(unresolved);
     }
 
-    /// Only where an address asks for a routability, and all is known. Source: GEP-5093.
+    /// Written only if an address requests a routability and all addresses are known. Source: GEP-5093.
     fn addresses_assigned(&mut self) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if !plan.routable || plan.undecided {
             return;
         }
         let Some(first) = plan.unassigned.first() else {
-            let message = "every address is as it was asked for";
+            let message = "all requested addresses are assigned";
             return self.conditions.yes(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
         };
         self.findings.extend(plan.unassigned.iter().cloned());
         let cause =
-            if plan.reached.is_empty() { &ADDRESSES_NOT_ASSIGNED } else { &ADDRESSES_PARTLY_ASSIGNED };
-        if plan.reached.is_empty() {
+            if plan.reachable.is_empty() { &ADDRESSES_NOT_ASSIGNED } else { &ADDRESSES_PARTLY_ASSIGNED };
+        if plan.reachable.is_empty() {
             self.findings.push(Finding::plain(cause, first.path.clone()));
         }
         self.conditions.no(condition::ADDRESSES_ASSIGNED, cause.reason, messages(&plan.unassigned));
     }
 
-    /// Only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
+    /// Written only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
     fn insecure(&mut self, gateway: &Gateway) {
         let frontend = gateway.spec.tls.as_ref().and_then(|tls| tls.frontend.as_ref());
         if frontend.is_some_and(is_insecure) {
@@ -314,12 +320,13 @@ impl Writer<'_> {
         }
     }
 
-    /// Only while True. Source: `PolicyStatus.ancestors` field documentation.
+    /// Written only while True. Source: `PolicyStatus.ancestors` field documentation.
     fn unapplied(&mut self) {
-        let policies = self.view.get(&Unapplied { gateway: self.key.clone() });
+        let policies = self.view.get(&UnappliedPolicies { gateway: self.key.clone() });
         let cause = &GATEWAY_POLICY_UNAPPLIED;
         let without_room = |policy: &ObjectKey| {
-            let message = format!("{policy} has no room in its status for this Gateway and is not in effect");
+            let message =
+                format!("{policy} is not in effect for this Gateway, because its status.ancestors is full");
             Finding::new(cause, FieldPath::of("spec"), message)
         };
         let findings: Vec<Finding> = policies.iter().map(without_room).collect();
@@ -329,9 +336,9 @@ impl Writer<'_> {
         self.findings.extend(findings);
     }
 
-    fn refused_by_engine(&mut self) {
-        let refused = refused_by_engine::findings(self.view, self.key);
-        refused_by_engine::tell(&mut self.conditions, &refused);
+    fn engine_rejections(&mut self) {
+        let refused = engine_rejections::findings(self.view, self.key);
+        engine_rejections::add_condition(&mut self.conditions, &refused);
         self.findings.extend(refused);
     }
 
@@ -341,10 +348,10 @@ impl Writer<'_> {
             self.findings.push(Finding::plain(&DEFAULT_GATEWAY_NO_EFFECT, spec.field("defaultScope")));
         }
         let namespaces = gateway.spec.allowed_listeners.as_ref().map(|allowed| &allowed.namespaces);
-        let fault = namespaces.and_then(|allowed| selector_fault(&allowed.from, allowed.selector.as_ref()));
-        if let Some(fault) = fault {
+        let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));
+        if let Some(error) = error {
             let path = spec.fields("allowedListeners.namespaces.selector");
-            self.findings.push(Finding::new(&NAMESPACE_SELECTOR, path, fault));
+            self.findings.push(Finding::new(&NAMESPACE_SELECTOR, path, error));
         }
     }
 }

@@ -11,33 +11,33 @@ use crate::finding::Finding;
 use crate::http_routes::matches::{Header, read_headers, value};
 use crate::pattern_budget::PatternCompiler;
 
-/// A match, or everything that keeps it from being one.
+/// Resolves a match, or returns all of its errors.
 pub(crate) fn read(
     source: &GrpcRouteMatch,
     path: &FieldPath,
     patterns: &PatternCompiler<'_>,
 ) -> Result<Match, Vec<Finding>> {
-    let mut faults = Vec::new();
-    let mut take = |path: FieldPath, fault: String| faults.push(Finding::new(&RULE_VALUE, path, fault));
+    let mut errors = Vec::new();
+    let mut report = |path: FieldPath, error: String| errors.push(Finding::new(&RULE_VALUE, path, error));
     let call = source.method.as_ref().map_or_else(
         || Some(CallMatch::default()),
-        |method| read_call(method, patterns).map_err(|fault| take(path.field("method"), fault)).ok(),
+        |method| read_call(method, patterns).map_err(|error| report(path.field("method"), error)).ok(),
     );
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
         name: header.name.as_str(),
         value: header.value.as_str(),
     });
-    let headers = read_headers(headers, &path.field("headers"), patterns, &mut take);
+    let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
     match call {
-        Some(call) if faults.is_empty() => {
+        Some(call) if errors.is_empty() => {
             Ok(Match { path: PathMatch::Call(call), method: None, headers, query: Vec::new() })
         }
-        _ => Err(faults),
+        _ => Err(errors),
     }
 }
 
-/// Source: GRPCMethodMatch: an empty name is as good as none.
+/// Source: GRPCMethodMatch: an empty name is the same as none.
 fn read_call(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
     let read = |name: &Option<Arc<str>>| -> Result<Option<ValueMatch>, String> {
         let name = name.as_deref().filter(|name| !name.is_empty());

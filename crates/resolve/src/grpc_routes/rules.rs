@@ -1,10 +1,10 @@
-//! Rules as those of HTTPRoutes.
+//! Converts GRPCRoute rules to HTTPRoute rules.
 
 use portcullis_api::grpc_route::{GrpcBackendRef, GrpcFilter, GrpcFilterType, GrpcRouteRule};
 use portcullis_api::http_filter::{HttpFilter, HttpFilterType};
 use portcullis_api::http_route::{HttpBackendRef, HttpRouteRule};
 
-/// The rule of an HTTPRoute that does the same; without its matches.
+/// The equivalent HTTPRoute rule, without matches.
 pub(crate) fn as_http(rule: &GrpcRouteRule) -> HttpRouteRule {
     HttpRouteRule {
         name: rule.name.clone(),
@@ -29,7 +29,7 @@ fn backend(backend: &GrpcBackendRef) -> HttpBackendRef {
     }
 }
 
-/// A type that is unknown to GRPCRoutes stays so, even where HTTPRoutes have one of its name.
+/// A type that GRPCRoute does not know stays unknown, even if HTTPRoute has a filter of that name.
 fn filter(filter: &GrpcFilter) -> HttpFilter {
     HttpFilter {
         filter_type: match &filter.filter_type {

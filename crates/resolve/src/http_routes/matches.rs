@@ -12,36 +12,37 @@ use crate::causes::RULE_VALUE;
 use crate::finding::Finding;
 use crate::pattern_budget::PatternCompiler;
 
-/// A match, or everything that keeps it from being one.
+/// Resolves a match, or returns all of its errors.
 pub(super) fn read(
     source: &HttpRouteMatch,
     path: &FieldPath,
     patterns: &PatternCompiler<'_>,
 ) -> Result<Match, Vec<Finding>> {
-    let mut faults = Vec::new();
-    let mut take = |path: FieldPath, fault: String| faults.push(Finding::new(&RULE_VALUE, path, fault));
-    let path_match = read_path(&source.path, patterns).map_err(|fault| take(path.field("path"), fault)).ok();
+    let mut errors = Vec::new();
+    let mut report = |path: FieldPath, error: String| errors.push(Finding::new(&RULE_VALUE, path, error));
+    let path_match =
+        read_path(&source.path, patterns).map_err(|error| report(path.field("path"), error)).ok();
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
         name: header.name.as_str(),
         value: header.value.as_str(),
     });
-    let headers = read_headers(headers, &path.field("headers"), patterns, &mut take);
+    let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
     let mut query: Vec<QueryMatch> = Vec::new();
     for (index, parameter) in source.query_params.iter().enumerate() {
         match read_query(parameter, patterns) {
             Ok(parameter) if query.iter().any(|earlier| earlier.name == parameter.name) => {}
             Ok(parameter) => query.push(parameter),
-            Err(fault) => take(path.field("queryParams").index(index), fault),
+            Err(error) => report(path.field("queryParams").index(index), error),
         }
     }
     if let Some(HttpMethod::Other(method)) = &source.method {
-        take(path.field("method"), format!("method {method} is not supported"));
+        report(path.field("method"), format!("method {method} is not supported"));
     }
     let method = source.method.as_ref().map(|method| Arc::from(method.as_str()));
     match path_match {
-        Some(path) if faults.is_empty() => Ok(Match { path, method, headers, query }),
-        _ => Err(faults),
+        Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query }),
+        _ => Err(errors),
     }
 }
 
@@ -63,26 +64,27 @@ pub(crate) struct Header<'a> {
     pub(crate) value: &'a str,
 }
 
-/// Header matches; of several for one name, only the first counts. What is wrong with others goes to `take`.
+/// Resolves header matches. If a name has several, only the first is used. Errors go to `report`.
 pub(crate) fn read_headers<'a>(
     source: impl Iterator<Item = Header<'a>>,
     path: &FieldPath,
     patterns: &PatternCompiler<'_>,
-    take: &mut impl FnMut(FieldPath, String),
+    report: &mut impl FnMut(FieldPath, String),
 ) -> Vec<HeaderMatch> {
     let mut headers: Vec<HeaderMatch> = Vec::new();
     for (index, header) in source.enumerate() {
         match read_header(&header, patterns) {
             Ok(header) if headers.iter().any(|earlier| earlier.name == header.name) => {}
             Ok(header) => headers.push(header),
-            Err(fault) => take(path.index(index), fault),
+            Err(error) => report(path.index(index), error),
         }
     }
     headers
 }
 
 fn read_header(header: &Header<'_>, patterns: &PatternCompiler<'_>) -> Result<HeaderMatch, String> {
-    let name = HeaderName::new(header.name).ok_or_else(|| format!("{} is no header name", header.name))?;
+    let name =
+        HeaderName::new(header.name).ok_or_else(|| format!("{} is not a valid header name", header.name))?;
     Ok(HeaderMatch { name, value: value(header.match_type, header.value, patterns)? })
 }
 
@@ -91,7 +93,7 @@ fn read_query(parameter: &HttpQueryParamMatch, patterns: &PatternCompiler<'_>) -
     Ok(QueryMatch { name: parameter.name.shared(), value })
 }
 
-/// A value of a match, by the match's type.
+/// Resolves an exact or regular expression value.
 pub(crate) fn value(
     match_type: &ValueMatchType,
     value: &str,

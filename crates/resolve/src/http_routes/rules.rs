@@ -1,4 +1,4 @@
-//! Rules of an HTTPRoute, and of a GRPCRoute, which means the same but for its matches.
+//! Resolves the rules of HTTPRoutes and GRPCRoutes, which differ only in their matches.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,103 +13,108 @@ use portcullis_model::{
     RuleId, Target, Timeouts, WeightedBackend,
 };
 
-use super::filters::{Filters, Of, may_protect, replaces_prefix};
 use super::matches;
 use super::widening::Widen;
-use crate::backends::{self, Refusal};
+use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{
     RULE_BESIDE_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_VALUE, RULE_ZERO_WEIGHT,
 };
+use crate::filters::{Filters, Scope, may_protect, replaces_prefix};
 use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
 use crate::pattern_budget::PatternCompiler;
-use crate::routes::Closed;
+use crate::routes::Blocked;
 use crate::view::View;
 
 /// A rule of an HTTPRoute or GRPCRoute.
 pub(crate) struct RuleOf<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
-    pub(crate) closed: Option<&'a Closed>,
+    pub(crate) blocked: Option<&'a Blocked>,
 }
 
 #[derive(Default)]
-pub(crate) struct RuleMeaning {
-    /// The rule in the model; nothing if no match of it can be understood.
+pub(crate) struct ResolvedRule {
+    /// The rule in the model. `None` if it has no valid match.
     pub(crate) rule: Option<Arc<Rule>>,
-    /// Whether a filter or policy protects it, so that even its invalid matches take requests.
+    /// Whether a security filter or policy applies. Its invalid matches then still capture requests.
     is_protected: bool,
     /// What makes the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// References that do not resolve.
     pub(crate) unresolved: Vec<Finding>,
-    /// What is worth knowing.
+    /// Warnings and informational findings.
     pub(crate) notes: Vec<Finding>,
 }
 
 impl RuleOf<'_> {
-    pub(crate) fn read(&self, view: &View<'_>) -> RuleMeaning {
+    pub(crate) fn read(&self, view: &View<'_>) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let mut meaning = RuleMeaning::default();
+        let mut resolved_rule = ResolvedRule::default();
         let patterns = PatternCompiler::new(view, self.route);
         if self.route.kind == Kind::GrpcRoute {
-            let Some(route) = view.grpc_route(self.route) else { return meaning };
-            let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
+            let Some(route) = view.grpc_route(self.route) else { return resolved_rule };
+            let Some(rule) = route.spec.rules.get(self.index) else { return resolved_rule };
             let as_http = grpc_routes::as_http(rule);
-            meaning.is_protected = self.is_protected(&as_http);
+            resolved_rule.is_protected = self.is_protected(&as_http);
             let matches =
-                meaning.read_matches(&rule.matches, &path, patterns, any_call, grpc_routes::read_match);
-            return self.mean(view, &as_http, matches, meaning);
+                resolved_rule.read_matches(&rule.matches, &path, patterns, any_call, grpc_routes::read_match);
+            return self.resolve_with_matches(view, &as_http, matches, resolved_rule);
         }
-        let Some(route) = view.http_route(self.route) else { return meaning };
-        let Some(rule) = route.spec.rules.get(self.index) else { return meaning };
-        meaning.is_protected = self.is_protected(rule);
-        let matches = meaning.read_matches(&rule.matches, &path, patterns, any_request, matches::read);
-        self.mean(view, rule, matches, meaning)
+        let Some(route) = view.http_route(self.route) else { return resolved_rule };
+        let Some(rule) = route.spec.rules.get(self.index) else { return resolved_rule };
+        resolved_rule.is_protected = self.is_protected(rule);
+        let matches = resolved_rule.read_matches(&rule.matches, &path, patterns, any_request, matches::read);
+        self.resolve_with_matches(view, rule, matches, resolved_rule)
     }
 
     fn is_protected(&self, rule: &HttpRouteRule) -> bool {
         let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
-        let mut policies = self.closed.iter().flat_map(|closed| &closed.policies);
+        let mut policies = self.blocked.iter().flat_map(|blocked| &blocked.policies);
         rule.filters.iter().chain(of_backends).any(may_protect)
-            || policies.any(|closure| closure.covers(rule.name.as_ref()))
+            || policies.any(|block| block.covers(rule.name.as_ref()))
     }
 
-    /// What a rule means that has these matches.
-    fn mean(
+    /// Resolves the rest of a rule, given its matches.
+    fn resolve_with_matches(
         &self,
         view: &View<'_>,
         rule: &HttpRouteRule,
         matches: Vec<Match>,
-        mut meaning: RuleMeaning,
-    ) -> RuleMeaning {
+        mut resolved_rule: ResolvedRule,
+    ) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
-        let mut filters = Filters::read((view, self.route), &rule.filters, Of::Rule, &path.field("filters"));
-        meaning.invalid.extend_from_slice(&filters.invalid);
+        let mut filters =
+            Filters::resolve(view, self.route, &rule.filters, Scope::Rule, &path.field("filters"));
+        resolved_rule.invalid.extend_from_slice(&filters.invalid);
         let reader = BackendReader { view, route: self.route, path: path.field("backendRefs") };
-        let backends = reader.read(&rule.backend_refs, &mut meaning);
-        meaning.note(rule, &filters, &path);
+        let backends = reader.read(&rule.backend_refs, &mut resolved_rule);
+        resolved_rule.note(rule, &filters, &path);
         let prefix =
             filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
         if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
-            let message = "ReplacePrefixMatch needs matches of type PathPrefix";
-            meaning.invalid.push(Finding::new(&RULE_VALUE, path.clone(), message));
+            let message = "ReplacePrefixMatch requires matches of type PathPrefix";
+            resolved_rule.invalid.push(Finding::new(&RULE_VALUE, path.clone(), message));
         }
-        let action = match self.closed.and_then(|closed| closed.failure(rule.name.as_ref())) {
+        let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
             Some(failure) => {
                 filters.filters.clear();
                 Action::Fail(failure)
             }
-            None => meaning.action(&filters, backends),
+            None => resolved_rule.action(&filters, backends),
         };
-        meaning.unresolved.extend(filters.unresolved);
-        let unasked = filters.unasked.into_iter().map(|(finding, _)| finding);
-        filters.dropped.into_iter().chain(unasked).for_each(|finding| meaning.refused(finding));
-        meaning.notes.extend(filters.notes);
+        resolved_rule.unresolved.extend(filters.unresolved);
+        let unavailable = filters.unavailable.into_iter().map(|(finding, _)| finding);
+        filters
+            .dropped
+            .into_iter()
+            .chain(unavailable)
+            .for_each(|finding| resolved_rule.record_backend_error(finding));
+        resolved_rule.notes.extend(filters.notes);
         if !matches.is_empty() {
             let name = rule.name.as_ref().map(SectionName::shared);
-            meaning.rule = Some(Arc::new(Rule {
+            resolved_rule.rule = Some(Arc::new(Rule {
                 id: RuleId { route: origin(self.route), index: self.index, name },
                 matches,
                 filters: filters.filters,
@@ -118,12 +123,12 @@ impl RuleOf<'_> {
                 retry: rule.retry.as_deref().map(retry),
             }));
         }
-        meaning
+        resolved_rule
     }
 }
 
-impl RuleMeaning {
-    /// The matches that can be understood; a rule without any has the one that takes everything.
+impl ResolvedRule {
+    /// The valid matches. A rule without matches gets one that matches everything.
     fn read_matches<M: Widen>(
         &mut self,
         source: &[M],
@@ -139,8 +144,8 @@ impl RuleMeaning {
         for (index, source) in source.iter().enumerate() {
             match read(source, &path.field("matches").index(index), &patterns) {
                 Ok(read) => matches.push(read),
-                Err(faults) => {
-                    self.invalid.extend(faults);
+                Err(errors) => {
+                    self.invalid.extend(errors);
                     if self.is_protected {
                         let widened = source.widened(&|part| read(part, path, &patterns).is_ok());
                         matches.extend(read(&widened, path, &patterns).ok());
@@ -152,8 +157,8 @@ impl RuleMeaning {
         matches
     }
 
-    /// A reference that leads nowhere, or to what cannot be spoken to.
-    fn refused(&mut self, finding: Finding) {
+    /// Records an unusable backendRef. It affects ResolvedRefs only if its cause has a condition reason.
+    fn record_backend_error(&mut self, finding: Finding) {
         let list = if finding.cause.reason.is_empty() { &mut self.notes } else { &mut self.unresolved };
         list.push(finding);
     }
@@ -175,7 +180,7 @@ impl RuleMeaning {
         }
     }
 
-    /// An invalid rule, and one whose filters cannot be resolved, fails: never half a rule.
+    /// A rule that is invalid or has an unresolved filter responds with an error. It is never partially applied.
     fn action(&self, filters: &Filters, backends: Vec<WeightedBackend>) -> Action {
         let fail = |status, reason, message: String| {
             Action::Fail(Failure { status, reason, message: message.into() })
@@ -184,7 +189,7 @@ impl RuleMeaning {
             fail(500, FailureReason::RuleInvalid, messages(&self.invalid))
         } else if !filters.unresolved.is_empty() {
             fail(500, FailureReason::FilterUnresolved, messages(&filters.unresolved))
-        } else if let Some((finding, reason)) = filters.unasked.first() {
+        } else if let Some((finding, reason)) = filters.unavailable.first() {
             fail(500, *reason, finding.message.to_string())
         } else if let Some(redirect) = &filters.redirect {
             Action::Redirect(redirect.clone())
@@ -217,14 +222,15 @@ struct BackendReader<'a> {
 }
 
 impl BackendReader<'_> {
-    fn read(&self, references: &[HttpBackendRef], meaning: &mut RuleMeaning) -> Vec<WeightedBackend> {
+    fn read(&self, references: &[HttpBackendRef], resolved_rule: &mut ResolvedRule) -> Vec<WeightedBackend> {
         let mut backends = Vec::with_capacity(references.len());
         for (index, reference) in references.iter().enumerate() {
             let path = self.path.index(index);
-            let filters = Filters::read(
-                (self.view, self.route),
+            let filters = Filters::resolve(
+                self.view,
+                self.route,
                 &reference.filters,
-                Of::Backend,
+                Scope::Backend,
                 &path.field("filters"),
             );
             let (origin, resolved) = backends::resolve(self.view, self.route, &reference.into());
@@ -235,14 +241,14 @@ impl BackendReader<'_> {
                     reason: FailureReason::FilterUnresolved,
                     message: messages(&filters.unresolved).into(),
                 }),
-                Err(Refusal { cause, reason, message }) => {
-                    meaning.refused(Finding::new(cause, path, message.clone()));
+                Err(UnresolvedBackend { cause, reason, message }) => {
+                    resolved_rule.record_backend_error(Finding::new(cause, path, message.clone()));
                     Target::Fail(Failure { status: 500, reason, message })
                 }
             };
-            meaning.invalid.extend(filters.invalid);
-            meaning.unresolved.extend(filters.unresolved);
-            meaning.notes.extend(filters.notes);
+            resolved_rule.invalid.extend(filters.invalid);
+            resolved_rule.unresolved.extend(filters.unresolved);
+            resolved_rule.notes.extend(filters.notes);
             backends.push(WeightedBackend {
                 origin,
                 port: reference.port.map(PortNumber::get),
@@ -266,7 +272,7 @@ fn timeouts(source: Option<&HttpRouteTimeouts>) -> Timeouts {
     })
 }
 
-/// Source: HTTPRouteRetry. Admission has seen to the ranges.
+/// Source: HTTPRouteRetry. Admission has checked the ranges.
 fn retry(source: &HttpRouteRetry) -> model::Retry {
     model::Retry {
         codes: source.codes.iter().filter_map(|code| u16::try_from(*code).ok()).collect(),

@@ -1,16 +1,16 @@
-//! What an invalid match of a protected rule still takes.
+//! Widens the invalid matches of a protected rule, so that it fails closed.
 //!
-//! Dropping the match would hand its requests to a broader, unprotected rule. So only the conditions that cannot be
-//! understood are dropped, and the rule responds with 500 to all that is left.
+//! Dropping the match would hand its requests to a broader, unprotected rule. Instead only the invalid conditions
+//! are dropped, and the rule responds with 500 to whatever the rest matches.
 
 use std::sync::Arc;
 
 use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
 use portcullis_api::http_route::{HttpPathMatch, HttpRouteMatch, PathMatchType};
 
-/// A match of a route of some kind.
+/// A route match that can be widened.
 pub(super) trait Widen: Sized {
-    /// The match without the conditions that are not valid; `is_valid` judges a match that has only one of them.
+    /// The match without its invalid conditions. `is_valid` is called on matches that have a single condition.
     fn widened(&self, is_valid: &dyn Fn(&Self) -> bool) -> Self;
 }
 
@@ -38,7 +38,8 @@ impl Widen for GrpcRouteMatch {
     }
 }
 
-/// The path match, then ever wider ones. A regular expression stays one if it can, for it ranks above every prefix.
+/// The path match followed by wider ones. A regular expression stays one if possible, because it ranks above every
+/// prefix.
 fn paths(path: &HttpPathMatch) -> Vec<HttpPathMatch> {
     if path.match_type != PathMatchType::RegularExpression {
         return vec![path.clone(), prefix(&path.value)];
@@ -53,7 +54,7 @@ fn prefix(value: &str) -> HttpPathMatch {
     HttpPathMatch { match_type: PathMatchType::PathPrefix, value: Arc::from(value) }
 }
 
-/// The text that every path begins with that an expression, valid or not, can have been meant to match.
+/// The literal prefix of every path that an expression, valid or not, could have been meant to match.
 fn literal_prefix(pattern: &str) -> &str {
     let pattern = pattern.strip_prefix('^').unwrap_or(pattern);
     let mut depth = 0_usize;
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_literal_prefix_is_what_every_reading_of_an_expression_begins_with() {
+    fn finds_the_literal_prefix_of_an_invalid_expression() {
         for (pattern, literal) in [
             ("/admin/(.*", "/admin/"),
             ("^/admin(?!/public).*", "/admin"),

@@ -1,34 +1,34 @@
-//! What is said about a ListenerSet.
+//! The status and diagnostics of a ListenerSet.
 
 use portcullis_api::listener_set::ListenerSetStatus;
 use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, ObjectKey};
 
-use super::{Place, PlaceOf};
+use super::{SetAttachment, SetAttachmentOf};
 use crate::causes::{
     Cause, SET_LISTENERS_NOT_VALID, SET_NOT_ALLOWED, SET_PARENT_NOT_ACCEPTED, SET_PARENT_NOT_PROGRAMMED,
     SET_PARENT_UNKNOWN,
 };
+use crate::engine_rejections;
 use crate::finding::{Conditions, Finding, condition};
 use crate::gateways::{GatewayProgrammed, ProgrammedState};
 use crate::listeners::{self, DeclaredListeners, ListenerState, ListenerStates, Programmed};
 use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
-use crate::refused_by_engine;
 use crate::view::View;
 
-/// Whether a ListenerSet counts as attached: its Gateway takes it, and an entry of it is good.
+/// Whether a ListenerSet counts in `attachedListenerSets`: it is attached and has a valid listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct IsGood {
+pub(crate) struct CountsAsAttached {
     pub(crate) set: ObjectKey,
 }
 
-impl Query for IsGood {
+impl Query for CountsAsAttached {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {
-        matches!(&*view.get(&PlaceOf { set: self.set.clone() }), Place::Attached(_))
-            && view.get(&ListenerStates { owner: self.set.clone() }).iter().any(ListenerState::is_good)
+        matches!(&*view.get(&SetAttachmentOf { set: self.set.clone() }), SetAttachment::Attached(_))
+            && view.get(&ListenerStates { owner: self.set.clone() }).iter().any(ListenerState::is_valid)
     }
 }
 
@@ -45,14 +45,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         conditions.no(condition::PROGRAMMED, cause.reason, cause.rule.summary);
         conditions.finish()
     };
-    let conditions = match &*view.get(&PlaceOf { set: key.clone() }) {
-        Place::Nowhere => {
+    let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
+        SetAttachment::NoParent => {
             let finding = Finding::plain(&SET_PARENT_UNKNOWN, parent);
             return Outcome::new(key, None, &[finding]);
         }
-        Place::NotAllowed(_) => refuse(&SET_NOT_ALLOWED),
-        Place::ParentNotAccepted(_) => refuse(&SET_PARENT_NOT_ACCEPTED),
-        Place::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
+        SetAttachment::NotAllowed(_) => refuse(&SET_NOT_ALLOWED),
+        SetAttachment::ParentNotAccepted(_) => refuse(&SET_PARENT_NOT_ACCEPTED),
+        SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
     };
     findings.extend(listeners::findings(view, key));
     let listeners = listeners::statuses(view, key, generation);
@@ -60,8 +60,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, Some(Status::ListenerSet(status)), &findings)
 }
 
-/// Source: GEP-1713: one good entry makes the set accepted and programmed; the parent's troubles show on
-/// Programmed alone.
+/// Source: GEP-1713: one valid listener makes the set accepted and programmed. Problems of the parent affect only
+/// Programmed.
 fn attached(
     view: &View<'_>,
     set: &ObjectKey,
@@ -74,7 +74,7 @@ fn attached(
     let bad: Vec<&str> = declared
         .iter()
         .zip(states.iter())
-        .filter(|(_, state)| !state.is_good())
+        .filter(|(_, state)| !state.is_valid())
         .map(|(listener, _)| listener.name.as_str())
         .collect();
     let mut conditions = Conditions::at(generation);
@@ -94,7 +94,7 @@ fn attached(
     }
     let served = states.iter().any(|state| state.programmed == Programmed::Yes);
     match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
-        (ProgrammedState::Awaits(what), _) => {
+        (ProgrammedState::Waiting(what), _) => {
             conditions.no(condition::PROGRAMMED, "Pending", what.clone());
         }
         (ProgrammedState::No(..), _) => {
@@ -107,8 +107,8 @@ fn attached(
         }
         _ => conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
     }
-    let refused = refused_by_engine::findings(view, set);
-    refused_by_engine::tell(&mut conditions, &refused);
+    let refused = engine_rejections::findings(view, set);
+    engine_rejections::add_condition(&mut conditions, &refused);
     findings.extend(refused);
     conditions.finish()
 }

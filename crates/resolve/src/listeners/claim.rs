@@ -1,19 +1,19 @@
-//! What a listener claims for itself, and when two claims cannot both be met.
+//! The port, protocol and hostname that a listener claims, and when two claims conflict.
 
 use portcullis_model::{HostPattern, Transport};
 
-/// A protocol that we know. Whether it is served is up to the engine.
+/// A known listener protocol. [`Capabilities`](crate::Capabilities) says whether an engine supports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Protocol {
-    /// HTTP/1.1 and HTTP/2 in clear.
+    /// Plaintext HTTP/1.1 and HTTP/2.
     Http,
     /// HTTP/1.1 and HTTP/2 over TLS.
     Https,
-    /// TLS, ended here or passed through.
+    /// TLS, terminated or passed through.
     Tls,
-    /// Bare TCP.
+    /// Plain TCP.
     Tcp,
-    /// Bare UDP.
+    /// Plain UDP.
     Udp,
     /// HTTPS and, on the same port, HTTP/3 over QUIC.
     Http3,
@@ -34,12 +34,12 @@ impl Protocol {
         })
     }
 
-    /// Whether listeners of the protocol are told apart by hostname (`Listener.hostname`).
+    /// Whether listeners of this protocol are distinguished by hostname (`Listener.hostname`).
     pub(crate) fn has_hostname(self) -> bool {
         !matches!(self, Protocol::Tcp | Protocol::Udp)
     }
 
-    /// What is bound for the protocol.
+    /// The transports that the protocol binds.
     pub(crate) fn transports(self) -> &'static [Transport] {
         match (self.over_tcp().is_some(), self.over_udp()) {
             (true, true) => &[Transport::Tcp, Transport::Udp],
@@ -48,7 +48,7 @@ impl Protocol {
         }
     }
 
-    /// What is spoken over TCP, if anything is.
+    /// The protocol used over TCP, if any.
     fn over_tcp(self) -> Option<OverTcp> {
         match self {
             Protocol::Http => Some(OverTcp::Http),
@@ -72,7 +72,7 @@ enum OverTcp {
     Raw,
 }
 
-/// What a listener claims.
+/// The port, protocol and hostname of a listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Claim {
     pub(crate) port: u16,
@@ -88,11 +88,11 @@ pub(crate) enum Conflict {
     Protocol,
 }
 
-/// What keeps two listeners of the same addresses from both being served, if anything.
+/// Why two listeners on the same addresses cannot both be served, if they cannot.
 ///
-/// Source: `Gateway.spec.listeners` field documentation, "Distinct Listeners"; GEP-2643 to 2645. HTTP and
-/// HTTPS share a port, told apart by the first byte. UDP meets TCP-based protocols nowhere; http3 is HTTPS
-/// towards the one and UDP towards the other.
+/// Source: `Gateway.spec.listeners` field documentation, "Distinct Listeners"; GEP-2643 to 2645. HTTP and HTTPS can
+/// share a port, because the first byte distinguishes them. UDP never conflicts with a TCP-based protocol. HTTP/3
+/// counts as HTTPS against TCP-based protocols and as UDP against UDP.
 pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
     use OverTcp::{Http, Https, Raw, Tls};
     if one.port != other.port {
@@ -113,7 +113,7 @@ pub(crate) fn conflict(one: &Claim, other: &Claim) -> Option<Conflict> {
     }
 }
 
-/// Whether listeners of two protocols can have one port, if their hostnames differ.
+/// Whether listeners of two protocols can share a port if their hostnames differ.
 pub(crate) fn can_share(one: Protocol, other: Protocol) -> bool {
     let claim = |protocol, hostname| Claim { port: 0, protocol, hostname };
     conflict(&claim(one, HostPattern::Any), &claim(other, HostPattern::parse("a"))).is_none()

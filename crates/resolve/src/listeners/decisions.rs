@@ -7,28 +7,27 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::ObjectKey;
 
+use super::conflicts::{AcceptedListeners, Claimant, Loss};
+use super::contenders::{candidates, contenders};
 use super::declared::DeclaredListeners;
-use super::judgement::{Claimant, Loss, Standing};
-use super::rivals::{candidates, rivals};
 use crate::gateways::{Group, GroupOf};
-use crate::listener_sets::{Place, PlaceOf};
-use crate::memo::{Dam, Query};
+use crate::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::memo::{Barrier, Query};
 use crate::view::View;
 
-/// What is decided about a listener, before the engine is asked.
+/// Whether a listener is accepted, before any report from the engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Decision {
-    /// It is served as far as it can be.
+    /// It is accepted.
     Accepted,
-    /// Another listener stands in its way.
+    /// It lost a conflict with another listener.
     Lost(Loss),
-    /// Nobody can be let in or served: its TLS floor cannot be enforced or no CA certificate for its clients can be used,
-    /// so that every handshake fails, or a filter cannot be run, so that every request does. It keeps its port and
-    /// hostname.
-    Shut,
-    /// Something of its own refuses it.
-    Refused,
-    /// Its ListenerSet is not taken, so that nobody has judged it.
+    /// It keeps its port and hostname but serves nothing. Every handshake fails if its minimum TLS version cannot
+    /// be enforced or it has no usable client CA. Every request fails if a filter cannot be run.
+    FailClosed,
+    /// Its own spec is invalid.
+    Rejected,
+    /// Its ListenerSet is not attached, so it was not evaluated.
     Undecided,
 }
 
@@ -39,9 +38,9 @@ pub(crate) struct Decisions {
 }
 
 impl Decision {
-    /// Whether the listener has its port and hostname, so that nobody else has them.
-    pub(crate) fn stands(self) -> bool {
-        matches!(self, Decision::Accepted | Decision::Shut)
+    /// Whether the listener holds its port and hostname against other listeners.
+    pub(crate) fn holds_port(self) -> bool {
+        matches!(self, Decision::Accepted | Decision::FailClosed)
     }
 }
 
@@ -51,10 +50,12 @@ impl Query for Decisions {
     fn compute(&self, view: &View<'_>) -> Vec<Decision> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let (gateway, sets) = match self.owner.kind {
-            portcullis_api::Kind::ListenerSet => match &*view.get(&PlaceOf { set: self.owner.clone() }) {
-                Place::Attached(gateway) => (gateway.clone(), true),
-                _ => return vec![Decision::Undecided; listeners.len()],
-            },
+            portcullis_api::Kind::ListenerSet => {
+                match &*view.get(&SetAttachmentOf { set: self.owner.clone() }) {
+                    SetAttachment::Attached(gateway) => (gateway.clone(), true),
+                    _ => return vec![Decision::Undecided; listeners.len()],
+                }
+            }
             _ => (self.owner.clone(), false),
         };
         let Some(leader) = view.get(&GroupOf { gateway }).leader().cloned() else {
@@ -66,8 +67,8 @@ impl Query for Decisions {
             let name = (self.owner.clone(), listener.name.shared());
             decisions.push(match losses.get(&name) {
                 Some(loss) => Decision::Lost(*loss),
-                None if !listener.refusals.is_empty() => Decision::Refused,
-                None if !listener.shut.is_empty() => Decision::Shut,
+                None if !listener.errors.is_empty() => Decision::Rejected,
+                None if !listener.fail_closed.is_empty() => Decision::FailClosed,
                 None => Decision::Accepted,
             });
         }
@@ -75,8 +76,9 @@ impl Query for Decisions {
     }
 }
 
-/// The listeners of a port that lost: those of Gateways, or those of ListenerSets, which are judged after all
-/// Gateways' own. Only losers are named, so that a listener more or less disturbs nobody else.
+/// The listeners that lost a conflict on a port: those of Gateways, or those of ListenerSets, which are evaluated
+/// after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts invalidates
+/// nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Losses {
     pub(super) leader: ObjectKey,
@@ -89,26 +91,26 @@ type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
 impl Query for Losses {
     type Value = LossesByListener;
 
-    fn dam(&self) -> Option<Dam> {
-        self.sets.then_some(Dam::Losses)
+    fn barrier(&self) -> Option<Barrier> {
+        self.sets.then_some(Barrier::Losses)
     }
 
     fn compute(&self, view: &View<'_>) -> LossesByListener {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
         let group: &Group = &group;
         if group.leader() != Some(&self.leader) {
-            return LossesByListener::default(); // a dam is asked even when its group has merged into another
+            return LossesByListener::default(); // a barrier runs even after its group has merged into another
         }
         let relation = |one: usize, other: usize| group.relation(one, other);
         let own = view.get(&Claims { leader: self.leader.clone() });
         let own = own.get(&self.port).map(Vec::as_slice).unwrap_or_default();
-        let mut standing = Standing::new(&relation);
-        let losses = standing.judge(own);
+        let mut accepted = AcceptedListeners::new(&relation);
+        let losses = accepted.evaluate(own);
         if !self.sets {
             return by_listener(own, losses);
         }
-        let sets = rivals(view, group, self.port, own);
-        let losses = standing.judge(&sets);
+        let sets = contenders(view, group, self.port, own);
+        let losses = accepted.evaluate(&sets);
         by_listener(&sets, losses)
     }
 }
@@ -118,7 +120,7 @@ fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> 
     losses.into_iter().filter_map(|(place, name, loss)| Some(((owner(place)?, name), loss))).collect()
 }
 
-/// What a group's Gateways themselves claim: by port, in merged order.
+/// The claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Claims {
     leader: ObjectKey,

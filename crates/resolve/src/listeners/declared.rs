@@ -1,4 +1,4 @@
-//! What a listener says for itself, whatever else there is.
+//! Parses and validates each listener on its own.
 
 use portcullis_api::listener::{self, Listener, ListenerFilter, ListenerTls, TlsMode};
 use portcullis_api::names::SectionName;
@@ -8,19 +8,19 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{HostPattern, TlsOptions, Transport};
 
 use super::claim::{Claim, Protocol};
-use super::judgement::Candidate;
+use super::conflicts::Candidate;
 use super::{filters, kinds};
 use crate::causes::{
     HOSTNAME_IS_ADDRESS, LISTENER_NO_CLIENT_CA, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN,
     LISTENER_PROTOCOL, LISTENER_VALUE, NAMESPACE_SELECTOR, PASSTHROUGH_CERTIFICATES,
 };
-use crate::client_validation::Demand;
+use crate::client_validation::ClientValidationOf;
 use crate::finding::Finding;
 use crate::memo::Query;
-use crate::namespaces::{Allowed, selector_fault};
+use crate::namespaces::{AllowedNamespaces, selector_error};
 use crate::origin::namespace_or;
 use crate::view::View;
-use crate::{refused, tls_options};
+use crate::{rejected, tls_options};
 
 /// The listeners of a Gateway, or the entries of a ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -28,55 +28,55 @@ pub(crate) struct DeclaredListeners {
     pub(crate) owner: ObjectKey,
 }
 
-/// A listener by itself.
+/// A parsed listener, before conflicts are considered.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Declared {
+pub(crate) struct DeclaredListener {
     pub(crate) name: SectionName,
-    /// Where it stands in its object.
+    /// Its field path in the Gateway or ListenerSet.
     pub(crate) path: FieldPath,
     pub(crate) port: u16,
-    /// Nothing for a protocol that we do not know.
+    /// `None` for an unknown protocol.
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: HostPattern,
-    /// The kinds of routes that it takes.
+    /// The route kinds that it accepts.
     pub(crate) kinds: Vec<Kind>,
-    /// The namespaces that it takes routes from.
-    pub(crate) namespaces: Allowed,
-    /// How it ends TLS, where it does.
+    /// The namespaces that it accepts routes from.
+    pub(crate) namespaces: AllowedNamespaces,
+    /// Its TLS settings, if it terminates TLS.
     pub(crate) tls: Option<Termination>,
-    /// What runs on every request before a rule is looked for, in this order.
+    /// The filters that run, in this order, on every request before routing.
     pub(crate) filters: Vec<ListenerFilter>,
-    /// What of its own refuses it.
-    pub(crate) refusals: Vec<Finding>,
-    /// Why it lets nobody in, or serves nobody, though it keeps its port and hostname.
-    pub(crate) shut: Vec<Finding>,
-    /// Kinds of routes that it lists and cannot take.
+    /// Errors that reject the listener.
+    pub(crate) errors: Vec<Finding>,
+    /// Errors that make it fail closed: it keeps its port and hostname but serves nothing.
+    pub(crate) fail_closed: Vec<Finding>,
+    /// Listed route kinds that it cannot accept.
     pub(crate) invalid_kinds: Vec<Finding>,
-    /// What is worth knowing.
+    /// Warnings and informational findings.
     pub(crate) notes: Vec<Finding>,
 }
 
-/// How a listener ends TLS.
+/// The TLS termination settings of a listener.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Termination {
     pub(crate) certificates: Vec<SecretObjectRef>,
     pub(crate) options: TlsOptions,
 }
 
-impl Declared {
-    /// What is bound for it.
+impl DeclaredListener {
+    /// The transports that it binds.
     pub(crate) fn transports(&self) -> &'static [Transport] {
         self.protocol.map_or(&[Transport::Tcp], Protocol::transports)
     }
 
-    /// What it claims, if its protocol is one that we know.
+    /// Its claim, if its protocol is known.
     pub(crate) fn candidate(&self) -> Option<Candidate> {
         let claim = Claim { port: self.port, protocol: self.protocol?, hostname: self.hostname.clone() };
-        Some(Candidate { name: self.name.shared(), claim, refused: !self.refusals.is_empty() })
+        Some(Candidate { name: self.name.shared(), claim, rejected: !self.errors.is_empty() })
     }
 }
 
-/// The Gateway that a Gateway or ListenerSet belongs to, by what it says.
+/// The Gateway itself, or the Gateway in a ListenerSet's `parentRef`.
 pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey> {
     match owner.kind {
         Kind::Gateway => Some(owner.clone()),
@@ -92,9 +92,9 @@ pub(crate) fn parent_of(view: &View<'_>, owner: &ObjectKey) -> Option<ObjectKey>
 }
 
 impl Query for DeclaredListeners {
-    type Value = Vec<Declared>;
+    type Value = Vec<DeclaredListener>;
 
-    fn compute(&self, view: &View<'_>) -> Vec<Declared> {
+    fn compute(&self, view: &View<'_>) -> Vec<DeclaredListener> {
         let gateway = view.gateway(&self.owner);
         let set = view.listener_set(&self.owner);
         let listeners = match (&gateway, &set) {
@@ -105,12 +105,13 @@ impl Query for DeclaredListeners {
         let list = FieldPath::of("spec").field("listeners");
         let parent = parent_of(view, &self.owner);
         let reader = Reader { view, owner: &self.owner, gateway: parent };
-        let rejected = view.rejection(&self.owner).map(|refusal| refused::message(&refusal.diagnostics));
+        let rejected = view.rejection(&self.owner).map(|refusal| rejected::message(&refusal.diagnostics));
         let read = |(index, listener)| {
             let mut declared = reader.read(listener, list.index(index));
-            // A rejected ListenerSet keeps its hostnames, or a broader listener would take them unprotected.
+            // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
+            // unprotected.
             declared
-                .shut
+                .fail_closed
                 .extend(rejected.as_deref().map(|why| Finding::new(&LISTENER_VALUE, list.index(index), why)));
             declared
         };
@@ -125,33 +126,37 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read(&self, listener: &Listener, path: FieldPath) -> Declared {
+    fn read(&self, listener: &Listener, path: FieldPath) -> DeclaredListener {
         let protocol = Protocol::known(listener.protocol.as_str());
         let capabilities = &self.view.engine().capabilities;
         let served = protocol.filter(|protocol| capabilities.protocols.contains(protocol));
         let namespaces = &listener.allowed_routes.namespaces;
-        let mut declared = Declared {
+        let mut declared = DeclaredListener {
             name: listener.name.clone(),
             port: listener.port.get(),
             protocol,
             hostname: hostname(listener, protocol),
             kinds: Vec::new(),
-            namespaces: Allowed::read(&namespaces.from, namespaces.selector.as_ref(), &self.owner.namespace),
+            namespaces: AllowedNamespaces::read(
+                &namespaces.from,
+                namespaces.selector.as_ref(),
+                &self.owner.namespace,
+            ),
             tls: None,
             filters: Vec::new(),
-            refusals: Vec::new(),
-            shut: Vec::new(),
+            errors: Vec::new(),
+            fail_closed: Vec::new(),
             invalid_kinds: Vec::new(),
             notes: Vec::new(),
             path,
         };
         let path = declared.path.clone();
-        if let Some(fault) = selector_fault(&namespaces.from, namespaces.selector.as_ref()) {
+        if let Some(error) = selector_error(&namespaces.from, namespaces.selector.as_ref()) {
             let path = path.fields("allowedRoutes.namespaces.selector");
-            declared.notes.push(Finding::new(&NAMESPACE_SELECTOR, path, fault));
+            declared.notes.push(Finding::new(&NAMESPACE_SELECTOR, path, error));
         }
         if let Some(host) = listener.hostname.as_ref().filter(|host| host.is_ip_address()) {
-            let message = format!("the hostname {host} is an address and matches nothing");
+            let message = format!("the hostname {host} is an IP address and matches nothing");
             declared.notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, path.field("hostname"), message));
         }
         if let Some(tls) = listener.tls.as_ref().filter(|tls| tls.mode == TlsMode::Passthrough)
@@ -162,16 +167,17 @@ impl Reader<'_> {
         match served {
             Some(protocol) => self.read_served(listener, protocol, &mut declared),
             None => {
-                let message = format!("protocol {} is not served", listener.protocol);
-                let hint = meant(&listener.protocol).map(|meant| format!("did you mean {meant}?").into());
+                let message = format!("protocol {} is not supported", listener.protocol);
+                let hint = suggestion(&listener.protocol)
+                    .map(|suggestion| format!("did you mean {suggestion}?").into());
                 let finding = Finding::new(&LISTENER_PROTOCOL, path.field("protocol"), message);
-                declared.refusals.push(Finding { hint, ..finding });
+                declared.errors.push(Finding { hint, ..finding });
             }
         }
         declared
     }
 
-    fn read_served(&self, listener: &Listener, protocol: Protocol, declared: &mut Declared) {
+    fn read_served(&self, listener: &Listener, protocol: Protocol, declared: &mut DeclaredListener) {
         let path = declared.path.clone();
         let kinds = path.fields("allowedRoutes.kinds");
         (declared.kinds, declared.invalid_kinds) = kinds::supported(
@@ -184,36 +190,40 @@ impl Reader<'_> {
         if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }
-        if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lets_nobody_in(declared.port) {
-            declared.shut.push(Finding::plain(&LISTENER_NO_CLIENT_CA, path.clone()));
+        if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lacks_client_ca(declared.port) {
+            declared.fail_closed.push(Finding::plain(&LISTENER_NO_CLIENT_CA, path.clone()));
         }
         if let Some(source) = &listener.filters {
             let path = path.field("filters");
-            if filters::are_for(protocol) {
-                // Were it refused, a listener for more hosts would take the requests, unfiltered.
-                declared.shut.extend(filters::faults(&source.requests, &path.field("requests")));
+            if filters::apply_to(protocol) {
+                // If it were rejected, a broader listener would serve its requests without the filters.
+                declared.fail_closed.extend(filters::errors(
+                    &source.requests,
+                    &self.view.engine().capabilities,
+                    &path.field("requests"),
+                ));
                 declared.filters.clone_from(&source.requests);
             } else {
-                declared.refusals.push(filters::misplaced(&listener.protocol, path));
+                declared.errors.push(filters::misplaced(&listener.protocol, path));
             }
         }
     }
 
-    /// Whether client certificates are demanded and none could be verified.
-    fn lets_nobody_in(&self, port: u16) -> bool {
+    /// Whether client certificates are required but there is no usable CA to verify them.
+    fn lacks_client_ca(&self, port: u16) -> bool {
         let Some(gateway) = self.gateway.clone() else { return false };
-        let demanded = self.view.get(&Demand { gateway, port });
+        let demanded = self.view.get(&ClientValidationOf { gateway, port });
         demanded.as_ref().as_ref().is_some_and(|demanded| demanded.validation.is_none())
     }
 
-    fn read_tls(&self, tls: Option<&ListenerTls>, protocol: Protocol, declared: &mut Declared) {
+    fn read_tls(&self, tls: Option<&ListenerTls>, protocol: Protocol, declared: &mut DeclaredListener) {
         let path = declared.path.field("tls");
         let (certificates, raw) =
             tls.map_or_else(Default::default, |tls| (tls.certificate_refs.clone(), tls.options.clone()));
         if tls.is_some_and(|tls| tls.mode == TlsMode::Passthrough) {
             if protocol == Protocol::Http3 {
                 let message = "HTTP/3 cannot be passed through";
-                declared.refusals.push(Finding::new(&LISTENER_VALUE, path.field("mode"), message));
+                declared.errors.push(Finding::new(&LISTENER_VALUE, path.field("mode"), message));
             }
             return;
         }
@@ -221,30 +231,31 @@ impl Reader<'_> {
             Ok(options) => {
                 let path = path.field("options");
                 for key in &options.foreign {
-                    let message = format!("tls.options {key} is another implementation's and has no effect");
+                    let message =
+                        format!("tls.options {key} belongs to another implementation and is ignored");
                     declared.notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));
                 }
                 for dropped in &options.dropped {
-                    let message = format!("left out, since the engine lacks it: {dropped}");
+                    let message = format!("ignored, because the engine does not support it: {dropped}");
                     declared.notes.push(Finding::new(&LISTENER_OPTION_DROPPED, path.clone(), message));
                 }
                 declared.tls = Some(Termination { certificates, options: options.options });
             }
-            Err(faults) => {
-                // A broader listener would take its connections without the floor.
-                let has_floor = raw.keys().any(|key| tls_options::is_floor(key));
-                let findings = if has_floor { &mut declared.shut } else { &mut declared.refusals };
-                for fault in &faults {
-                    let path = path.field("options").key(&fault.key);
-                    findings.push(Finding::new(&LISTENER_VALUE, path, format!("tls.options {fault}")));
+            Err(errors) => {
+                // Otherwise a broader listener would accept its connections without the minimum version.
+                let has_min_version = raw.keys().any(|key| tls_options::is_min_version(key));
+                let findings = if has_min_version { &mut declared.fail_closed } else { &mut declared.errors };
+                for error in &errors {
+                    let path = path.field("options").key(&error.key);
+                    findings.push(Finding::new(&LISTENER_VALUE, path, format!("tls.options {error}")));
                 }
             }
         }
     }
 }
 
-/// The protocol of the API that a protocol of nobody's is a slip of.
-fn meant(protocol: &listener::Protocol) -> Option<&'static str> {
+/// The Gateway API protocol that an unknown protocol is probably a typo of.
+fn suggestion(protocol: &listener::Protocol) -> Option<&'static str> {
     let names = listener::Protocol::NAMES.iter().copied();
     nearest(protocol.as_str(), names).filter(|name| *name != protocol.as_str())
 }
@@ -262,13 +273,13 @@ fn hostname(listener: &Listener, protocol: Option<Protocol>) -> HostPattern {
 mod tests {
     use super::*;
 
-    /// A hint names another protocol than the one that is there.
+    /// A hint never suggests the protocol that is already there.
     #[test]
-    fn a_slip_means_the_nearest_protocol() {
-        let meant = |text: &str| meant(&serde_json::from_value(text.into()).unwrap());
-        assert_eq!(meant("Http"), Some("HTTP"));
-        assert_eq!(meant("HTTTPS"), Some("HTTPS"));
-        assert_eq!(meant("HTTP"), None);
-        assert_eq!(meant("example.com/gopher"), None);
+    fn suggests_the_nearest_protocol_for_a_typo() {
+        let suggestion = |text: &str| suggestion(&serde_json::from_value(text.into()).unwrap());
+        assert_eq!(suggestion("Http"), Some("HTTP"));
+        assert_eq!(suggestion("HTTTPS"), Some("HTTPS"));
+        assert_eq!(suggestion("HTTP"), None);
+        assert_eq!(suggestion("example.com/gopher"), None);
     }
 }

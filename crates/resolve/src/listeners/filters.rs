@@ -1,4 +1,4 @@
-//! What runs on every request of a listener, before a rule is looked for.
+//! Listener filters, which run on every request before routing.
 //!
 //! Source: `Gateway.spec.listeners.filters` and `ListenerSet.spec.listeners.filters` field documentation; GEP-5224.
 
@@ -7,67 +7,73 @@ use std::sync::Arc;
 use portcullis_api::external_auth::{ExternalAuth, ExternalAuthProtocol};
 use portcullis_api::listener::{self, ListenerFilter, ListenerFilterType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{self as model, Cluster, Failure, FailureReason, ListenerFilters};
+use portcullis_model::{self as model, Cluster, Failure, FailureReason, FilterKind, ListenerFilters};
 
 use super::claim::Protocol;
 use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
-use crate::backends::{ClusterOf, Refusal};
+use crate::backends::{ClusterOf, UnresolvedBackend};
 use crate::causes::{
     LISTENER_FILTER_HOST, LISTENER_FILTER_INVALID, LISTENER_FILTER_REF, LISTENER_VALUE, REF_NOT_PERMITTED,
 };
+use crate::engine::Capabilities;
 use crate::envoy_proxy::SettingsOf;
+use crate::filters::{self, FilterError, extension_ref, external_auth};
 use crate::finding::{Finding, messages};
-use crate::http_routes::auth;
 use crate::memo::Query;
 use crate::view::View;
 
-/// Whether a protocol has requests that filters could run on.
-pub(super) fn are_for(protocol: Protocol) -> bool {
+/// Whether a protocol carries HTTP requests, so that filters can apply.
+pub(super) fn apply_to(protocol: Protocol) -> bool {
     match protocol {
         Protocol::Http | Protocol::Https | Protocol::Http3 => true,
         Protocol::Tls | Protocol::Tcp | Protocol::Udp => false,
     }
 }
 
-/// Filters where there are no requests. Admission refuses them on Gateways, and not on ListenerSets.
+/// Reports filters on an L4 listener. Admission rejects them on Gateways but not on ListenerSets.
 pub(super) fn misplaced(protocol: &listener::Protocol, path: FieldPath) -> Finding {
-    let message = format!("filters are for protocols HTTP and HTTPS, not for {protocol}");
+    let message = format!("filters are supported on HTTP and HTTPS listeners, not on {protocol}");
     Finding::new(&LISTENER_FILTER_INVALID, path, message)
 }
 
-/// What is wrong with filters, whatever other objects there are. Any order can be run.
-pub(super) fn faults(filters: &[ListenerFilter], path: &FieldPath) -> Vec<Finding> {
-    let faults = filters.iter().enumerate().filter_map(|(index, filter)| {
+/// Validates filters without reading other objects. Any order is valid.
+pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &FieldPath) -> Vec<Finding> {
+    let errors = filters.iter().enumerate().filter_map(|(index, filter)| {
         let path = path.index(index);
-        let invalid = |what: &str| Finding::new(&LISTENER_FILTER_INVALID, path.clone(), told(index, what));
+        let invalid =
+            |what: &str| Finding::new(&LISTENER_FILTER_INVALID, path.clone(), at_index(index, what));
         match &filter.filter_type {
             ListenerFilterType::ExternalAuth => match &filter.external_auth {
                 Some(ExternalAuth { protocol: ExternalAuthProtocol::Other(other), .. }) => {
-                    let message = told(index, &format!("ExternalAuth by {other} is not supported"));
+                    let message = at_index(index, &format!("ExternalAuth protocol {other} is not supported"));
                     Some(Finding::new(&LISTENER_VALUE, path.clone(), message))
                 }
-                Some(source) => auth::manner(source).err().map(|(_, message)| invalid(&message)),
-                None => Some(invalid("ExternalAuth says nothing")),
+                Some(source) => {
+                    let supported = filters::check_supported(engine, FilterKind::Auth, &filter.filter_type);
+                    let error = supported.and_then(|()| external_auth::options(source)).err()?;
+                    Some(invalid(&error.to_string()))
+                }
+                None => Some(invalid("ExternalAuth has no configuration")),
             },
             ListenerFilterType::ExtensionRef => {
-                filter.extension_ref.is_none().then(|| invalid("ExtensionRef refers to nothing"))
+                filter.extension_ref.is_none().then(|| invalid("ExtensionRef has no configuration"))
             }
             ListenerFilterType::Other(other) => {
-                let message = told(index, &format!("filter {other} is not supported"));
+                let message = at_index(index, &format!("filter {other} is not supported"));
                 Some(Finding::new(&LISTENER_VALUE, path.clone(), message))
             }
         }
     });
-    faults.collect()
+    errors.collect()
 }
 
-/// What is said names the filter by its place.
-fn told(index: usize, what: &str) -> String {
+/// Prefixes a message with the filter's index.
+fn at_index(index: usize, what: &str) -> String {
     format!("filters.requests[{index}]: {what}")
 }
 
-/// What the filters of a listener come to.
+/// Resolves the filters of a listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FiltersOf {
     pub(crate) owner: ObjectKey,
@@ -79,7 +85,7 @@ pub(crate) struct FilterOutcome {
     pub(crate) filters: ListenerFilters,
     /// References that do not resolve.
     pub(crate) unresolved: Vec<Finding>,
-    /// What is worth knowing.
+    /// Warnings and informational findings.
     pub(crate) notes: Vec<Finding>,
 }
 
@@ -93,14 +99,14 @@ impl Query for FiltersOf {
         };
         let path = listener.path.fields("filters.requests");
         let mut reader =
-            Reader { view, owner: &self.owner, asked: Vec::new(), outcome: FilterOutcome::default() };
-        let mut failing = faults(&listener.filters, &path);
+            Reader { view, owner: &self.owner, auths: Vec::new(), outcome: FilterOutcome::default() };
+        let mut failing = errors(&listener.filters, &view.engine().capabilities, &path);
         for (index, filter) in listener.filters.iter().enumerate() {
             failing.extend(reader.read(filter, index, &path.index(index)));
         }
-        let Reader { asked, mut outcome, .. } = reader;
+        let Reader { auths, mut outcome, .. } = reader;
         outcome.filters = match failing.is_empty() {
-            true => ListenerFilters::Ask(asked),
+            true => ListenerFilters::Ask(auths),
             false => ListenerFilters::Fail(Failure {
                 status: 500,
                 reason: FailureReason::FilterUnresolved,
@@ -114,45 +120,48 @@ impl Query for FiltersOf {
 struct Reader<'a> {
     view: &'a View<'a>,
     owner: &'a ObjectKey,
-    asked: Vec<model::ExternalAuth>,
+    auths: Vec<model::ExternalAuth>,
     outcome: FilterOutcome,
 }
 
 impl Reader<'_> {
-    /// Notes what a filter comes to. Answers why its reference cannot be used.
+    /// Resolves a filter. Returns why its reference cannot be used, if it cannot.
     fn read(&mut self, filter: &ListenerFilter, index: usize, path: &FieldPath) -> Option<Finding> {
         let finding = match (&filter.external_auth, &filter.extension_ref) {
-            (Some(source), _) => self.ask(source, index, path)?,
+            (Some(source), _) => self.external_auth(source, index, path)?,
             (None, Some(extension)) => {
-                let what = format!("ExtensionRef: {} {} is of no known kind", extension.kind, extension.name);
-                Finding::new(&LISTENER_FILTER_REF, path.field("extensionRef"), told(index, &what))
+                let what = extension_ref::unsupported(extension).to_string();
+                Finding::new(&LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
             }
             (None, None) => return None,
         };
-        let told = match finding.cause.reason.is_empty() {
+        let list = match finding.cause.reason.is_empty() {
             true => &mut self.outcome.notes,
             false => &mut self.outcome.unresolved,
         };
-        told.push(finding.clone());
+        list.push(finding.clone());
         Some(finding)
     }
 
-    /// Why the service cannot be asked: each reason but a missing grant is one in conditions, and a service that is
-    /// guarded by something that cannot be enforced is in none.
-    fn ask(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
+    /// Returns why the authorization service cannot be used. In conditions, all causes share one reason, except a
+    /// missing ReferenceGrant, which keeps its own, and unusable backend TLS, which has none.
+    fn external_auth(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
         let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
         if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
             let path = path.fields("externalAuth.http.allowedResponseHeaders");
             self.outcome.notes.push(Finding::plain(&LISTENER_FILTER_HOST, path));
         }
-        match auth::auth(self.view, self.owner, source).ok()? {
-            Ok(asked) => {
-                self.asked.push(asked);
+        match external_auth::resolve(self.view, self.owner, source) {
+            Ok(auth) => {
+                self.auths.push(auth);
                 None
             }
-            Err(Refusal { cause, message, .. }) => {
+            // Reported by `errors`.
+            Err(FilterError::Invalid(..) | FilterError::Unresolved(_)) => None,
+            Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
+                let UnresolvedBackend { cause, message, .. } = backend;
                 let path = path.fields("externalAuth.backendRef");
-                let message = told(index, &format!("ExternalAuth: {message}"));
+                let message = at_index(index, &format!("ExternalAuth: {message}"));
                 if cause == &REF_NOT_PERMITTED || cause.reason.is_empty() {
                     return Some(Finding::new(cause, path, message));
                 }
@@ -163,8 +172,7 @@ impl Reader<'_> {
     }
 }
 
-/// The clusters that the filters of a Gateway's or ListenerSet's listeners lead to, and those that a Gateway's telemetry
-/// goes to.
+/// The clusters used by the listener filters of a Gateway or ListenerSet, and by a Gateway's telemetry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerClusters {
     pub(crate) owner: ObjectKey,
@@ -175,9 +183,9 @@ impl Query for ListenerClusters {
 
     fn compute(&self, view: &View<'_>) -> Vec<Arc<Cluster>> {
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        let standing = decisions.iter().enumerate().filter(|(_, decision)| decision.stands());
+        let holding = decisions.iter().enumerate().filter(|(_, decision)| decision.holds_port());
         let mut keys = Vec::new();
-        for (index, _) in standing {
+        for (index, _) in holding {
             let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
             keys.extend(outcome.filters.clusters().cloned());
         }

@@ -1,4 +1,4 @@
-//! Which kinds of routes a listener takes.
+//! The route kinds that a listener accepts.
 
 use portcullis_api::listener::RouteGroupKind;
 use portcullis_api::{FieldPath, Kind};
@@ -8,7 +8,7 @@ use crate::causes::LISTENER_ROUTE_KINDS;
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 
-/// The kinds that fit a protocol, as far as the engine serves them.
+/// The route kinds that are compatible with a protocol and supported by the engine.
 ///
 /// Source: `AllowedRoutes.kinds` field documentation.
 fn fitting(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
@@ -21,7 +21,7 @@ fn fitting(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
     kinds.iter().copied().filter(|kind| engine.route_kinds.contains(kind)).collect()
 }
 
-/// The kinds that a listener takes, and a finding for each that it lists and cannot take.
+/// The kinds that a listener accepts, and a finding for each listed kind that it cannot accept.
 pub(super) fn supported(
     listed: &[RouteGroupKind],
     protocol: Protocol,

@@ -13,26 +13,27 @@ pub(crate) enum Overlap {
     Certificates,
 }
 
-/// The names that somebody has, and at or below which several have one. Whoever has a name there overlaps another.
+/// The names that one listener has and that cover a name of another. Every listener with a name at or below one of
+/// these overlaps another.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct Crowded(SharedMap<HostPattern, ()>);
+pub(super) struct OverlappingNames(SharedMap<HostPattern, ()>);
 
-impl Crowded {
-    /// Whether the owner of these names overlaps another.
+impl OverlappingNames {
+    /// Whether a listener with these names overlaps another.
     pub(super) fn meets(&self, names: &[HostPattern]) -> bool {
         !self.0.is_empty()
             && names.iter().flat_map(HostPattern::covering).any(|name| self.0.contains_key(&name))
     }
 }
 
-/// The names of many owners, counted, so that one owner's change costs its own names times their labels.
+/// Reference counts of listeners' names. Updating one listener costs its number of names times their labels.
 #[derive(Clone, Default)]
-pub(super) struct Census {
+pub(super) struct NameCounts {
     owners: SharedMap<HostPattern, Owners>,
-    pub(super) crowded: Crowded,
+    pub(super) overlapping: OverlappingNames,
 }
 
-/// How many owners have a name itself, and how many have it or one below it.
+/// How many listeners have exactly this name, and how many have it or a name below it.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Owners {
     at: isize,
@@ -40,17 +41,17 @@ struct Owners {
 }
 
 impl Owners {
-    fn crowd(self) -> bool {
+    fn overlaps(self) -> bool {
         self.at > 0 && self.within > 1
     }
 }
 
-impl Census {
+impl NameCounts {
     pub(super) fn is_empty(&self) -> bool {
         self.owners.is_empty()
     }
 
-    /// Counts the names of owners that come (1) and go (-1).
+    /// Counts the names of listeners that are added (1) or removed (-1).
     pub(super) fn count<'n>(&mut self, owners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
         let mut steps: BTreeMap<HostPattern, Owners> = BTreeMap::new();
         for (names, by) in owners {
@@ -65,8 +66,8 @@ impl Census {
             self.owners.update(name.clone(), |old| {
                 let old = old.copied().unwrap_or_default();
                 let new = Owners { at: old.at + step.at, within: old.within + step.within };
-                if old.crowd() != new.crowd() {
-                    self.crowded.0.update(name, |_| new.crowd().then_some(()));
+                if old.overlaps() != new.overlaps() {
+                    self.overlapping.0.update(name, |_| new.overlaps().then_some(()));
                 }
                 (new.within > 0).then_some(new)
             });
@@ -105,12 +106,12 @@ mod tests {
     proptest! {
         /// OverlappingTLSConfig is on exactly those listeners that share a host with another.
         #[test]
-        fn as_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), gone in names()) {
-            let mut census = Census::default();
-            census.count([(&gone[..], 1)]);
-            owners.iter().for_each(|names| census.count([(&names[..], 1)]));
-            census.count([(&gone[..], -1)]);
-            let overlapping: Vec<bool> = owners.iter().map(|names| census.crowded.meets(names)).collect();
+        fn agrees_with_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), gone in names()) {
+            let mut counts = NameCounts::default();
+            counts.count([(&gone[..], 1)]);
+            owners.iter().for_each(|names| counts.count([(&names[..], 1)]));
+            counts.count([(&gone[..], -1)]);
+            let overlapping: Vec<bool> = owners.iter().map(|names| counts.overlapping.meets(names)).collect();
             prop_assert_eq!(overlapping, oracle(&owners));
         }
     }

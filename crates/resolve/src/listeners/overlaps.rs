@@ -8,28 +8,28 @@ use portcullis_api::ObjectKey;
 use portcullis_model::HostPattern;
 
 use super::decisions::Decisions;
-use super::declared::{Declared, DeclaredListeners, parent_of};
-use super::overlap::{Census, Crowded, Overlap};
+use super::declared::{DeclaredListener, DeclaredListeners, parent_of};
+use super::overlap::{NameCounts, Overlap, OverlappingNames};
+use crate::aggregate::{Aggregate, Total};
 use crate::certificates::ListenerTls;
 use crate::gateways::GroupOf;
 use crate::listener_sets::RankOf;
-use crate::memo::{Dam, Query};
-use crate::tally::{Tally, Total};
+use crate::memo::{Barrier, Query};
 use crate::view::View;
 
 /// How a listener overlaps others of its port, if it does.
-pub(super) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &Declared) -> Option<Overlap> {
+pub(super) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredListener) -> Option<Overlap> {
     listener.tls.as_ref()?;
     let names = view.get(&TlsNamesOf { owner: owner.clone() });
     let names = names.iter().find(|names| *names.listener == *listener.name.as_str())?;
     let leader = view.get(&GroupOf { gateway: parent_of(view, owner)? }).leader().cloned()?;
-    let crowded = view.get(&Overlaps { leader, port: listener.port });
+    let overlapping = view.get(&Overlaps { leader, port: listener.port });
     let by_hostname =
-        || crowded.hostnames.meets(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
-    crowded.certificates.meets(&names.certificates).then_some(Overlap::Certificates).or_else(by_hostname)
+        || overlapping.hostnames.meets(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
+    overlapping.certificates.meets(&names.certificates).then_some(Overlap::Certificates).or_else(by_hostname)
 }
 
-/// The names of an accepted listener that ends TLS.
+/// The hostname and certificate names of an accepted listener that terminates TLS.
 #[derive(PartialEq, Eq)]
 struct TlsNames {
     listener: Arc<str>,
@@ -38,7 +38,7 @@ struct TlsNames {
     certificates: Vec<HostPattern>,
 }
 
-/// Those of the listeners of a Gateway or ListenerSet that is served.
+/// The TLS names of the listeners of a served Gateway or attached ListenerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct TlsNamesOf {
     owner: ObjectKey,
@@ -56,7 +56,7 @@ impl Query for TlsNamesOf {
         let decisions = view.get(&Decisions { owner: owner() });
         let mut names = Vec::with_capacity(listeners.len());
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
-            if listener.tls.is_some() && decision.stands() {
+            if listener.tls.is_some() && decision.holds_port() {
                 let tls = view.get(&ListenerTls { owner: owner(), index });
                 let certificates = tls.server.iter().flat_map(|server| server.certificates.iter());
                 names.push(TlsNames {
@@ -71,7 +71,7 @@ impl Query for TlsNamesOf {
     }
 }
 
-/// Something of the hostnames of a port, and of the names in its certificates.
+/// One value for a port's hostnames and one for the names in its certificates.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct Both<T> {
     hostnames: T,
@@ -84,9 +84,9 @@ struct AllNames {
     gateways: Arc<[ObjectKey]>,
 }
 
-impl Tally for AllNames {
+impl Aggregate for AllNames {
     type Part = TlsNamesOf;
-    type Sum = BTreeMap<u16, Both<Census>>;
+    type Sum = BTreeMap<u16, Both<NameCounts>>;
 
     const WITH_PARENTS: bool = true;
 
@@ -102,7 +102,7 @@ impl Tally for AllNames {
         &part.owner
     }
 
-    fn exchange(&self, sum: &mut Self::Sum, old: Option<&Vec<TlsNames>>, new: Option<&Vec<TlsNames>>) {
+    fn replace(&self, sum: &mut Self::Sum, old: Option<&Vec<TlsNames>>, new: Option<&Vec<TlsNames>>) {
         let gone = old.into_iter().flatten().map(|names| (names, -1));
         let all = gone.chain(new.into_iter().flatten().map(|names| (names, 1)));
         for port in all.clone().map(|(names, _)| names.port).collect::<BTreeSet<u16>>() {
@@ -117,7 +117,8 @@ impl Tally for AllNames {
     }
 }
 
-/// The names at which listeners of a port overlap. One more listener under a wildcard that is crowded disturbs nobody.
+/// The names at which a port's listeners overlap. Adding a listener under a wildcard that already overlaps
+/// invalidates nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Overlaps {
     pub(super) leader: ObjectKey,
@@ -125,18 +126,18 @@ pub(super) struct Overlaps {
 }
 
 impl Query for Overlaps {
-    type Value = Both<Crowded>;
+    type Value = Both<OverlappingNames>;
 
-    fn dam(&self) -> Option<Dam> {
-        Some(Dam::Overlaps)
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::Overlaps)
     }
 
-    fn compute(&self, view: &View<'_>) -> Both<Crowded> {
+    fn compute(&self, view: &View<'_>) -> Both<OverlappingNames> {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
-        // A dam is asked even when its group has merged into another.
+        // A barrier runs even after its group has merged into another.
         let leads = group.leader() == Some(&self.leader);
         let names = leads.then(|| view.get(&Total(AllNames { gateways: group.gateways() })));
         let here = names.and_then(|names| names.sum.get(&self.port).cloned()).unwrap_or_default();
-        Both { hostnames: here.hostnames.crowded, certificates: here.certificates.crowded }
+        Both { hostnames: here.hostnames.overlapping, certificates: here.certificates.overlapping }
     }
 }

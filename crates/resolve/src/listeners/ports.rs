@@ -1,4 +1,4 @@
-//! The accepted listeners of Gateways and their ListenerSets, by port and in merged order.
+//! The accepted listeners of Gateways and their ListenerSets, by port and in order of precedence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use portcullis_model::{Listener, Port, SharedList, Transport};
 
 use super::declared::DeclaredListeners;
 use super::served::ServedListener;
+use crate::aggregate::Aggregate;
 use crate::listener_sets::{Rank, RankOf};
 use crate::memo::Query;
-use crate::tally::Tally;
 use crate::view::View;
 
 /// The listeners that a Gateway or ListenerSet adds to the model.
@@ -19,7 +19,7 @@ pub(super) struct ServedBy {
     owner: ObjectKey,
 }
 
-/// The rank of a listener's object, and its place there.
+/// The rank of a listener's object, and the listener's index in it.
 type Position = (Arc<Rank>, usize);
 
 type Placed = Vec<(Position, Arc<Listener>)>;
@@ -56,13 +56,13 @@ impl Merged {
     }
 }
 
-/// What these Gateways of a group serve: addresses that the same ones cover share it.
+/// The ports that these Gateways serve. Addresses covered by the same Gateways share the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PortsOf {
     pub(super) gateways: Arc<[ObjectKey]>,
 }
 
-impl Tally for PortsOf {
+impl Aggregate for PortsOf {
     type Part = ServedBy;
     type Sum = BTreeMap<(u16, Transport), Merged>;
 
@@ -80,7 +80,7 @@ impl Tally for PortsOf {
         &part.owner
     }
 
-    fn exchange(&self, sum: &mut Self::Sum, old: Option<&Placed>, new: Option<&Placed>) {
+    fn replace(&self, sum: &mut Self::Sum, old: Option<&Placed>, new: Option<&Placed>) {
         let (old, new) = (by_place(old), by_place(new));
         let come = new.keys().filter(|place| old.get(place) != new.get(place));
         for place @ (at, position) in come.chain(old.keys().filter(|place| !new.contains_key(place))) {

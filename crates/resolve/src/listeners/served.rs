@@ -1,4 +1,4 @@
-//! What the accepted listeners come to in the model.
+//! Builds the model's listeners and ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,25 +10,25 @@ use portcullis_model::{
     Origin, Ports, Target, Transport,
 };
 
+use super::blocked_backends::BlockedBackends;
 use super::claim::Protocol;
 use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
 use super::filters::{self, FiltersOf};
 use super::ports::PortsOf;
-use super::withheld::Withheld;
+use crate::aggregate::Total;
 use crate::attachment::ListenerRoutes;
-use crate::backend_tls::Unapplied;
 use crate::certificates::ListenerTls;
 use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
 use crate::memo::Query;
 use crate::origin::origin;
-use crate::policies::{self, Closure};
+use crate::policies::UnappliedPolicies;
+use crate::policies::{self, PolicyBlock};
 use crate::routes::ServedRoute;
-use crate::tally::Total;
 use crate::view::View;
 
-/// A listener in the model; nothing if it is not accepted, unless it is merely shut.
+/// A listener in the model. `None` unless it is accepted or fails closed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServedListener {
     pub(crate) gateway: ObjectKey,
@@ -41,7 +41,7 @@ impl ServedListener {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let index = listeners.iter().position(|listener| listener.name.as_str() == &*self.name)?;
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
-        decisions.get(index).is_some_and(|decision| decision.stands()).then_some(index)
+        decisions.get(index).is_some_and(|decision| decision.holds_port()).then_some(index)
     }
 }
 
@@ -53,26 +53,26 @@ impl Query for ServedListener {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let listener = listeners.get(index)?;
         let attached = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
-        let closures = policies::of_listener(view, &self.owner, listener);
-        let shut = listener.shut.first().map(|finding| Failure {
+        let blocks = policies::blocks_on_listener(view, &self.owner, listener);
+        let fail_closed = listener.fail_closed.first().map(|finding| Failure {
             status: 500,
             reason: FailureReason::FilterUnresolved,
             message: Arc::clone(&finding.message),
         });
-        // Requests fail too where handshakes do: a connection may be older than the change.
-        let failure = closures.first().map(Closure::failure).or(shut);
+        // Requests must fail as well as handshakes, because a connection may predate the change.
+        let failure = blocks.first().map(PolicyBlock::failure).or(fail_closed);
         let server = || {
             let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            tls.server.clone().filter(|_| !closures.iter().any(Closure::fails_handshakes))
+            tls.server.clone().filter(|_| !blocks.iter().any(PolicyBlock::fails_handshakes))
         };
-        let unapplied = Unapplied { gateway: self.gateway.clone() };
-        let withheld = Withheld { view, policies: view.get(&unapplied) };
-        let l4 = || closed(withheld.l4(attached.below(ServedRoute::l4)), failure.as_ref());
-        let passed_through = || closed(attached.below(ServedRoute::passed_through), failure.as_ref());
+        let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
+        let blocked = BlockedBackends { view, policies: view.get(&unapplied) };
+        let l4 = || with_failure(blocked.l4(attached.l4(ServedRoute::l4)), failure.as_ref());
+        let passed_through = || with_failure(attached.l4(ServedRoute::passed_through), failure.as_ref());
         let protocol = match listener.protocol? {
             Protocol::Http => ListenerProtocol::Http,
             Protocol::Https => ListenerProtocol::Https(server()),
-            Protocol::Tls if listener.tls.is_some() || !listener.shut.is_empty() => {
+            Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
                 ListenerProtocol::TlsTerminate(server(), l4())
             }
             Protocol::Tls => ListenerProtocol::TlsPassthrough(passed_through()),
@@ -80,8 +80,8 @@ impl Query for ServedListener {
             Protocol::Udp => ListenerProtocol::Udp(l4()),
             Protocol::Http3 => ListenerProtocol::Http3(server()),
         };
-        let filters = withheld.filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
-        let filters = match failure.filter(|_| listener.protocol.is_some_and(filters::are_for)) {
+        let filters = blocked.filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
+        let filters = match failure.filter(|_| listener.protocol.is_some_and(filters::apply_to)) {
             Some(failure) if matches!(filters, ListenerFilters::Ask(_)) => ListenerFilters::Fail(failure),
             _ => filters,
         };
@@ -106,14 +106,14 @@ impl Query for ServedListener {
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
             tuning: Arc::clone(&settings.tuning),
-            routes: withheld.requests(attached.http.clone()),
-            grpc_routes: withheld.requests(attached.grpc.clone()),
+            routes: blocked.requests(attached.http.clone()),
+            grpc_routes: blocked.requests(attached.grpc.clone()),
         }))
     }
 }
 
 /// The routes with every backend replaced by the failure, if there is one.
-fn closed(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
+fn with_failure(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
     if let Some(failure) = failure {
         let backends = routes.iter_mut().flat_map(|route| &mut Arc::make_mut(route).backends);
         backends.for_each(|backend| backend.target = Target::Fail(failure.clone()));
@@ -121,11 +121,11 @@ fn closed(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
     routes
 }
 
-/// Everything that is bound, and what is served there.
+/// All bound ports and their listeners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Served;
 
-/// What is bound on this machine, and by fleets, whose networks are their own.
+/// The ports bound on this machine, and those bound by each fleet in its own network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Bindings {
     pub(crate) here: Ports,
@@ -139,7 +139,7 @@ impl Query for Served {
         let mut leaders = BTreeSet::new();
         let mut bindings = Bindings::default();
         for gateway in view.all(Kind::Gateway) {
-            // Engines that serve nothing are to know that: they are ready then.
+            // A fleet with nothing to serve still needs its empty configuration to become ready.
             if let Some(fleet) = view.get(&FleetOf { gateway: gateway.clone() }).as_ref() {
                 bindings.fleets.entry(origin(fleet)).or_default();
             }
@@ -151,7 +151,7 @@ impl Query for Served {
             let group = view.get(&GroupOf { gateway: leader.clone() });
             let ports = view.get(&GroupPorts { leader });
             match group.members.first().and_then(|member| member.fleet.as_ref()) {
-                // Gateways of one fleet have its addresses in common, and so are one group.
+                // The Gateways of one fleet share its addresses, so they form one group.
                 Some(fleet) => drop(bindings.fleets.insert(origin(fleet), ports)),
                 None => bindings.here.extend(ports.iter().map(|(at, port)| (*at, Arc::clone(port)))),
             }
@@ -160,7 +160,7 @@ impl Query for Served {
     }
 }
 
-/// What a group of Gateways binds, and what is served there.
+/// The ports that a group of Gateways binds, and their listeners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GroupPorts {
     leader: ObjectKey,
@@ -178,7 +178,7 @@ impl Query for GroupPorts {
             let gateways: Arc<[ObjectKey]> = here.map(|member| member.gateway.clone()).collect();
             let served = view.get(&Total(PortsOf { gateways }));
             for (&(port, transport), here) in &served.sum {
-                // Over UDP there is one listener, or all speak QUIC: the first tells.
+                // A UDP port has either one listener or only QUIC listeners, so the first one decides.
                 let is_quic = transport == Transport::Udp && here.port.speaks_quic();
                 let here = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(here);
                 ports.insert(BindAddress { ip, port, transport }, Arc::clone(&here.port));

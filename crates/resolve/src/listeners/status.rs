@@ -1,4 +1,4 @@
-//! What is said about a listener.
+//! The status and diagnostics of listeners.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use portcullis_api::status::Condition;
 use portcullis_api::{Kind, ObjectKey};
 
 use super::claim::Conflict;
+use super::conflicts::Loss;
 use super::decisions::Decision;
-use super::declared::{Declared, DeclaredListeners};
-use super::judgement::Loss;
+use super::declared::{DeclaredListener, DeclaredListeners};
 use super::overlap::Overlap;
 use super::overlaps::overlap;
 use super::state::{ListenerState, ListenerStates, Programmed};
@@ -44,35 +44,37 @@ fn route_kind(kind: Kind) -> Option<RouteGroupKind> {
     Some(RouteGroupKind { group: Group::gateway_api(), kind: KindName::new(kind.as_str()).ok()? })
 }
 
-/// Every listener always has Accepted, Programmed and ResolvedRefs; the others only while True.
+/// Every listener has Accepted, Programmed and ResolvedRefs. Other conditions are written only while True.
 fn conditions(
-    listener: &Declared,
+    listener: &DeclaredListener,
     state: &ListenerState,
     overlap: Option<Overlap>,
     generation: i64,
 ) -> Vec<Condition> {
     let mut conditions = Conditions::at(generation);
-    let verdict = Verdict::of(listener, state);
-    match &verdict {
-        Verdict::Accepted(message) => conditions.yes(condition::ACCEPTED, "Accepted", message.clone()),
-        Verdict::Refused(cause, message) => conditions.no(condition::ACCEPTED, cause.reason, message.clone()),
-        Verdict::Undecided => conditions.pending(condition::ACCEPTED, "the ListenerSet is not accepted"),
+    let acceptance = Acceptance::of(listener, state);
+    match &acceptance {
+        Acceptance::Accepted(message) => conditions.yes(condition::ACCEPTED, "Accepted", message.clone()),
+        Acceptance::Rejected(cause, message) => {
+            conditions.no(condition::ACCEPTED, cause.reason, message.clone())
+        }
+        Acceptance::Undecided => conditions.pending(condition::ACCEPTED, "the ListenerSet is not accepted"),
     }
-    match (&state.programmed, &verdict) {
+    match (&state.programmed, &acceptance) {
         (Programmed::Yes, _) => conditions.yes(condition::PROGRAMMED, "Programmed", "the listener is served"),
         (Programmed::Pending, _) => {
             conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
-        (Programmed::Awaits(what), _) => {
+        (Programmed::Waiting(what), _) => {
             conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(what));
         }
-        (_, Verdict::Refused(cause, message)) if shows_on_programmed(cause) => {
+        (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
             conditions.no(condition::PROGRAMMED, cause.reason, message.clone());
         }
         (Programmed::PortUnavailable(why), _) => {
             conditions.no(condition::PROGRAMMED, LISTENER_PORT_IN_USE.reason, why.as_str());
         }
-        (Programmed::Refused(why), _) => conditions.no(condition::PROGRAMMED, "Invalid", why.as_str()),
+        (Programmed::Rejected(why), _) => conditions.no(condition::PROGRAMMED, "Invalid", why.as_str()),
         (Programmed::NoAddress, _) => {
             let why = "the Gateway has no address that can be bound";
             conditions.no(condition::PROGRAMMED, "Invalid", why);
@@ -82,48 +84,48 @@ fn conditions(
     let unresolved = unresolved(listener, state);
     let resolved = "all references are resolved";
     conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
-    if let Verdict::Refused(cause, message) = &verdict
+    if let Acceptance::Rejected(cause, message) = &acceptance
         && is_conflict(cause)
     {
         conditions.yes(condition::CONFLICTED, cause.reason, message.clone());
     }
-    policies::report_closures(&mut conditions, &state.closures);
+    policies::report_blocks(&mut conditions, &state.blocks);
     if let Some(cause) = overlap.map(overlap_cause) {
         conditions.yes(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
     }
     conditions.finish()
 }
 
-/// What is said about Accepted.
-enum Verdict {
+/// The content of the Accepted condition.
+enum Acceptance {
     Accepted(String),
-    Refused(&'static Cause, String),
+    Rejected(&'static Cause, String),
     Undecided,
 }
 
-impl Verdict {
-    fn of(listener: &Declared, state: &ListenerState) -> Verdict {
+impl Acceptance {
+    fn of(listener: &DeclaredListener, state: &ListenerState) -> Acceptance {
         match (state.decision, &state.programmed) {
             (Decision::Accepted, Programmed::PortUnavailable(why)) => {
-                Verdict::Refused(&LISTENER_PORT_IN_USE, why.clone())
+                Acceptance::Rejected(&LISTENER_PORT_IN_USE, why.clone())
             }
-            (Decision::Accepted, _) => Verdict::Accepted(accepted_message(listener)),
-            (Decision::Lost(loss), _) => Verdict::Refused(loss_cause(loss), loss_message(loss, state)),
-            (Decision::Refused, _) => match listener.refusals.first() {
-                Some(first) => Verdict::Refused(first.cause, messages(&listener.refusals)),
-                None => Verdict::Undecided,
+            (Decision::Accepted, _) => Acceptance::Accepted(accepted_message(listener)),
+            (Decision::Lost(loss), _) => Acceptance::Rejected(loss_cause(loss), loss_message(loss, state)),
+            (Decision::Rejected, _) => match listener.errors.first() {
+                Some(first) => Acceptance::Rejected(first.cause, messages(&listener.errors)),
+                None => Acceptance::Undecided,
             },
-            (Decision::Shut, _) => match listener.shut.first() {
-                Some(first) => Verdict::Refused(first.cause, messages(&listener.shut)),
-                None => Verdict::Undecided,
+            (Decision::FailClosed, _) => match listener.fail_closed.first() {
+                Some(first) => Acceptance::Rejected(first.cause, messages(&listener.fail_closed)),
+                None => Acceptance::Undecided,
             },
-            (Decision::Undecided, _) => Verdict::Undecided,
+            (Decision::Undecided, _) => Acceptance::Undecided,
         }
     }
 }
 
-/// The options that were left out are told here too.
-fn accepted_message(listener: &Declared) -> String {
+/// The message also lists TLS option values that were ignored.
+fn accepted_message(listener: &DeclaredListener) -> String {
     let dropped: Vec<&Finding> =
         listener.notes.iter().filter(|note| note.cause == &LISTENER_OPTION_DROPPED).collect();
     if dropped.is_empty() { "the listener is accepted".to_owned() } else { messages(dropped) }
@@ -156,13 +158,13 @@ fn is_conflict(cause: &Cause) -> bool {
     cause == &LISTENER_HOSTNAME_CONFLICT || cause == &LISTENER_PROTOCOL_CONFLICT
 }
 
-/// Conflicts give Programmed their own reason, as ports in use do.
+/// Whether Programmed repeats this cause's reason, as it does for a port in use.
 fn shows_on_programmed(cause: &Cause) -> bool {
     is_conflict(cause) || cause == &LISTENER_PORT_SHARED
 }
 
-/// What does not resolve, the gravest first.
-fn unresolved(listener: &Declared, state: &ListenerState) -> Vec<Finding> {
+/// The references that do not resolve, the most severe first.
+fn unresolved(listener: &DeclaredListener, state: &ListenerState) -> Vec<Finding> {
     const ORDER: [&str; 6] = [
         "RefNotPermitted",
         "InvalidCertificateRef",
@@ -178,7 +180,7 @@ fn unresolved(listener: &Declared, state: &ListenerState) -> Vec<Finding> {
     findings
 }
 
-/// Everything found about the listeners of an object.
+/// All findings about an object's listeners.
 pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
     let listeners = view.get(&DeclaredListeners { owner: owner.clone() });
     let states = view.get(&ListenerStates { owner: owner.clone() });
@@ -190,7 +192,7 @@ pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
         if let Programmed::PortUnavailable(why) = &state.programmed {
             findings.push(Finding::new(&LISTENER_PORT_IN_USE, listener.path.field("port"), why.as_str()));
         }
-        findings.extend(listener.refusals.iter().chain(&listener.shut).cloned());
+        findings.extend(listener.errors.iter().chain(&listener.fail_closed).cloned());
         findings.extend(unresolved(listener, state));
         if let Some(overlap) = overlap(view, owner, listener) {
             findings.push(Finding::plain(overlap_cause(overlap), listener.path.clone()));

@@ -14,7 +14,7 @@ fn put(kind: Kind, name: &str, spec: &Value) -> Change {
     Change::Put(admit(object).object.unwrap())
 }
 
-/// How many queries run for one about a Gateway, once it is known that `a` leads its group and `b` follows.
+/// The number of queries that `query` runs for Gateway `name`, in a group that `a` leads and `b` belongs to.
 fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
     let class = json!({"controllerName": "portcullis.dev/gateway-controller"});
     let spec =
@@ -32,9 +32,10 @@ fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
     memo.runs() - before
 }
 
-/// When Gateways merge, the dams of each are asked once more. If each looked at the whole group, that would be a square.
+/// When Gateways merge, each one's barriers run once more. If each read the whole group, the cost would be
+/// quadratic.
 #[test]
-fn the_dams_of_a_gateway_that_does_not_lead_ask_nothing_about_its_group() {
+fn barriers_of_a_non_leader_do_not_read_the_group() {
     let losses = |leader| Losses { leader, port: 80, sets: true };
     let overlaps = |leader| Overlaps { leader, port: 80 };
     assert!(runs("a", losses) > 1 && runs("a", overlaps) > 1);

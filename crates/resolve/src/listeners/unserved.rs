@@ -1,4 +1,4 @@
-//! Listeners that routes attach to and that carry no traffic.
+//! Listeners that routes attach to but that serve no traffic.
 
 use std::sync::Arc;
 
@@ -6,11 +6,11 @@ use portcullis_api::ObjectKey;
 
 use super::declared::DeclaredListeners;
 use super::state::{ListenerStates, Programmed};
-use crate::memo::{Dam, Query};
+use crate::memo::{Barrier, Query};
 use crate::view::View;
 
-/// The listeners of a Gateway or ListenerSet that are not served. Those that only wait for the engine are not among them,
-/// so that a start does not rewrite the status of every route.
+/// The listeners of a Gateway or ListenerSet that are not served. Those that are only waiting for the engine are
+/// left out, so that startup does not rewrite the status of every route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnservedListeners {
     pub(crate) owner: ObjectKey,
@@ -19,17 +19,17 @@ pub(crate) struct UnservedListeners {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unserved {
     pub(crate) listener: Arc<str>,
-    /// Names no object: the owner of a route may not be allowed to see them.
+    /// Names no object, because the route's owner may not be allowed to see it.
     pub(crate) why: &'static str,
-    /// Whether an engine reported it, and so has logged it already.
+    /// Whether the engine reported it, and so has already logged it.
     pub(crate) is_reported: bool,
 }
 
 impl Query for UnservedListeners {
     type Value = Vec<Unserved>;
 
-    fn dam(&self) -> Option<Dam> {
-        Some(Dam::Unserved)
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::Unserved)
     }
 
     fn compute(&self, view: &View<'_>) -> Vec<Unserved> {
@@ -37,9 +37,9 @@ impl Query for UnservedListeners {
         let states = view.get(&ListenerStates { owner: self.owner.clone() });
         let unserved = listeners.iter().zip(states.iter()).filter_map(|(listener, state)| {
             let (why, is_reported) = match state.programmed {
-                Programmed::Yes | Programmed::Pending | Programmed::Awaits(_) => return None,
+                Programmed::Yes | Programmed::Pending | Programmed::Waiting(_) => return None,
                 Programmed::PortUnavailable(_) => ("the port cannot be bound", true),
-                Programmed::Refused(_) => ("the proxy rejected the listener", true),
+                Programmed::Rejected(_) => ("the proxy rejected the listener", true),
                 Programmed::NoAddress => ("the Gateway has no address that can be bound", true),
                 Programmed::No(why) => (why, false),
             };

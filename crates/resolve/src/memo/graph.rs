@@ -1,10 +1,10 @@
-//! Who read whom, and what may be stale.
+//! The dependency graph and the staleness of its nodes.
 
+mod invalidation;
 mod node;
 mod nodes;
 mod readers;
 mod reads;
-mod waves;
 
 use std::any::TypeId;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use smallvec::SmallVec;
 
-use self::node::{Asked, Digest, Node, State, Subject};
+use self::node::{Digest, Node, QueryEntry, State, Subject};
 use self::nodes::Nodes;
 use super::{Erased, Query, Value};
 use crate::view::Input;
 
-/// Names a node while it lives; names of dropped nodes are used again.
+/// Identifies a node. IDs of dropped nodes are reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NodeId(u32);
 
@@ -27,7 +27,7 @@ pub(crate) struct Graph {
     by_subject: HashTable<NodeId>,
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
-    waves: waves::Waves,
+    invalidation: invalidation::Invalidation,
 }
 
 impl Graph {
@@ -69,21 +69,22 @@ impl Graph {
             matches!(subject, Subject::Query(other) if other.query.as_any().downcast_ref() == Some(query))
         });
         found.unwrap_or_else(|| {
-            let asked = Asked { query: Arc::new(query.clone()), value: None, reads: SmallVec::new() };
-            self.add(Subject::Query(asked), digest)
+            let query_entry =
+                QueryEntry { query: Arc::new(query.clone()), value: None, reads: SmallVec::new() };
+            self.add(Subject::Query(query_entry), digest)
         })
     }
 
     pub(super) fn value(&self, id: NodeId) -> Option<Value> {
-        self.node(id)?.asked()?.value.clone()
+        self.node(id)?.query_entry()?.value.clone()
     }
 
     pub(super) fn query(&self, id: NodeId) -> Option<Arc<dyn Erased>> {
-        Some(Arc::clone(&self.node(id)?.asked()?.query))
+        Some(Arc::clone(&self.node(id)?.query_entry()?.query))
     }
 
     pub(super) fn pinned(&self, id: NodeId) -> Option<&dyn Erased> {
-        Some(&*self.node(id).filter(|node| node.pinned)?.asked()?.query)
+        Some(&*self.node(id).filter(|node| node.pinned)?.query_entry()?.query)
     }
 
     pub(super) fn pin(&mut self, id: NodeId) {
@@ -105,17 +106,19 @@ impl Graph {
         self.node(id).is_some_and(|node| node.state == State::Dirty)
     }
 
-    /// The suspects of a node, and whether all of them must be asked: its query revises, and no input is amiss.
-    pub(super) fn take_suspects(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
+    /// The dependencies of a node that may have changed, and whether all of them must be refreshed. They must if
+    /// its query updates incrementally and no input has changed.
+    pub(super) fn take_maybe_dirty(&mut self, id: NodeId) -> (Vec<NodeId>, bool) {
         let Some(node) = self.node(id).filter(|node| node.state != State::Clean) else {
             return (Vec::new(), false);
         };
         let revises = node.revises && !node.input_changed && self.value(id).is_some();
-        (self.waves.take_suspects(id), revises)
+        (self.invalidation.take_maybe_dirty(id), revises)
     }
 
-    /// Whether a node need not run: it is clean, or a suspect whose suspects have all been asked.
-    pub(super) fn settle(&mut self, id: NodeId) -> bool {
+    /// Marks a node clean unless it is dirty, and returns whether it is now clean. Its maybe-dirty dependencies
+    /// must have been refreshed.
+    pub(super) fn try_mark_clean(&mut self, id: NodeId) -> bool {
         match self.node_mut(id) {
             Some(node) if node.state == State::Dirty => false,
             Some(node) => {
@@ -126,16 +129,16 @@ impl Graph {
         }
     }
 
-    /// Takes a run's answer. A different one makes those who read the old one dirty.
+    /// Stores a query's result. If it differs from the old one, its readers become dirty.
     pub(super) fn finish(&mut self, id: NodeId, value: Value) {
-        self.waves.forget(id);
+        self.invalidation.forget(id);
         let Some(node) = self.node_mut(id) else { return };
         node.state = State::Clean;
         node.input_changed = false;
-        let Some(asked) = node.asked_mut() else { return };
-        if !asked.value.as_ref().is_some_and(|old| asked.query.same(old, &value)) {
-            asked.value = Some(value);
-            self.tell_readers(id);
+        let Some(query_entry) = node.query_entry_mut() else { return };
+        if !query_entry.value.as_ref().is_some_and(|old| query_entry.query.same(old, &value)) {
+            query_entry.value = Some(value);
+            self.notify_readers(id);
         }
     }
 
@@ -143,13 +146,13 @@ impl Graph {
         while let Some(id) = self.orphans.pop() {
             let is_unread = |node: &mut Node| node.readers.is_empty() && !node.pinned;
             let Some(node) = self.nodes.remove_if(id, is_unread) else { continue };
-            self.waves.forget(id);
+            self.invalidation.forget(id);
             if let Ok(entry) = self.by_subject.find_entry(node.digest.hash(), |other| *other == id) {
                 entry.remove();
             }
-            let Subject::Query(asked) = node.subject else { continue };
-            for read in asked.reads {
-                self.leave(id, read);
+            let Subject::Query(query_entry) = node.subject else { continue };
+            for read in query_entry.reads {
+                self.remove_reader(id, read);
             }
         }
     }

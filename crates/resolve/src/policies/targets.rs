@@ -1,101 +1,206 @@
 //! Which objects a policy targets, by `targetRef`, `targetRefs` and `targetSelectors`.
 //!
-//! Source: Envoy Gateway's `PolicyTargetReferences` and `TargetSelector` field documentation.
+//! Source: `BackendTLSPolicySpec.targetRefs` and Envoy Gateway's `PolicyTargetReferences` field documentation.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::label_selector::LabelSelector;
 use portcullis_api::names::SectionName;
-use portcullis_api::policy::{PolicySpec, TargetSelector};
+use portcullis_api::policy::PolicySpec;
+use portcullis_api::references::PolicyTargetRef;
 use portcullis_api::{Kind, Object, ObjectKey};
 
-use crate::grants::{Referrer, permits};
-use crate::namespaces::Allowed;
+use super::protection::Protection;
+use super::selectors::Selector;
+use crate::memo::Query;
 use crate::view::View;
 
-/// An object, or a listener or rule of it by name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Target {
-    pub(super) object: ObjectKey,
-    pub(super) section: Option<SectionName>,
+/// An object, or one of its sections: a listener, a named rule or a Service port.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Target {
+    pub(crate) object: ObjectKey,
+    pub(crate) section: Option<Arc<str>>,
 }
 
-/// The targets that a policy names. They are in its namespace.
-pub(super) fn named(policy: &ObjectKey, spec: &PolicySpec) -> impl Iterator<Item = Target> {
-    spec.references().filter_map(|reference| {
+impl Target {
+    /// A `Backend` has no named ports, so any section of it means the whole object.
+    pub(crate) fn new(object: ObjectKey, section: Option<Arc<str>>) -> Target {
+        Target { section: section.filter(|_| object.kind != Kind::Backend), object }
+    }
+
+    /// The target of a reference whose group and kind name, exactly, a kind that the policy can target.
+    pub(crate) fn exact(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
+        let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
+        policy.kind.target_kinds().contains(&kind).then(|| Target::of_kind(kind, policy, reference))
+    }
+
+    /// Like [`Target::exact`], but tolerates a typo in the group or kind.
+    fn lenient(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
         let kind = policy.kind.meant_target(reference.group.as_str(), reference.kind.as_str())?;
+        Some(Target::of_kind(kind, policy, reference))
+    }
+
+    /// References never leave the policy's namespace.
+    fn of_kind(kind: Kind, policy: &ObjectKey, reference: &PolicyTargetRef) -> Target {
         let object = ObjectKey::new(kind, &policy.namespace, reference.name.shared());
-        Some(Target { object, section: reference.section_name.clone() })
+        Target::new(object, reference.section_name.as_ref().map(SectionName::shared))
+    }
+}
+
+/// One version of a policy of any kind.
+#[derive(Default)]
+pub(super) struct PolicyVersion<'a> {
+    named: Vec<Target>,
+    selectors: Vec<Selector>,
+    /// The spec of an Envoy Gateway policy.
+    pub(super) spec: Option<&'a PolicySpec>,
+    /// The traffic that is blocked because the policy is not enforced.
+    pub(super) protection: Option<Protection>,
+}
+
+impl<'a> PolicyVersion<'a> {
+    fn envoy_gateway(key: &ObjectKey, spec: &'a PolicySpec, protection: Option<Protection>) -> Self {
+        PolicyVersion {
+            named: spec.references().filter_map(|reference| Target::lenient(key, reference)).collect(),
+            selectors: spec.target_selectors.iter().filter_map(|one| Selector::read(key, one)).collect(),
+            spec: Some(spec),
+            protection,
+        }
+    }
+
+    fn named(targets: impl Iterator<Item = Target>) -> Self {
+        PolicyVersion { named: targets.collect(), ..PolicyVersion::default() }
+    }
+}
+
+/// The admitted version of a policy, then the rejected one. With files both can exist, because the last valid version
+/// is kept. A rejected version still attaches: its author wanted the targets protected.
+pub(super) fn versions<'a>(
+    view: &View<'a>,
+    key: &ObjectKey,
+) -> impl Iterator<Item = PolicyVersion<'a>> + use<'a> {
+    let (admitted, rejected) = if key.kind == Kind::BackendTlsPolicy {
+        let admitted = view.backend_tls_policy(key).map(|policy| {
+            PolicyVersion::named(policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)))
+        });
+        let rejected = view.refusal(key).map(|rejection| {
+            let targets = rejection.targets(key).into_iter();
+            PolicyVersion::named(targets.map(|(object, section)| Target::new(object, section)))
+        });
+        (admitted, rejected)
+    } else {
+        let admitted = view.object(key).and_then(Object::policy);
+        // Only policies that protect are salvaged.
+        let rejected = view.salvaged(key).and_then(Object::policy);
+        (
+            admitted.map(|spec| PolicyVersion::envoy_gateway(key, spec, Protection::of(key.kind, spec))),
+            rejected.map(|spec| PolicyVersion::envoy_gateway(key, spec, Some(Protection::widest(key.kind)))),
+        )
+    };
+    admitted.into_iter().chain(rejected)
+}
+
+/// Everything that any version of a policy names or selects.
+pub(super) fn all_targets(view: &View<'_>, policy: &ObjectKey) -> BTreeSet<Target> {
+    let mut targets = BTreeSet::new();
+    for PolicyVersion { named, selectors, .. } in versions(view, policy) {
+        targets.extend(named);
+        targets.extend(selectors.iter().flat_map(|selector| selector.targets(view)));
+    }
+    targets
+}
+
+/// A policy's attachment to an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PolicyAttachment {
+    pub(super) policy: ObjectKey,
+    /// The section that the policy names. It may not exist.
+    pub(super) section: Option<Arc<str>>,
+    pub(super) protection: Option<Protection>,
+}
+
+/// The policies of a kind that name or select an object. A policy may appear more than once.
+pub(super) fn attachments(view: &View<'_>, kind: Kind, object: &ObjectKey) -> Vec<PolicyAttachment> {
+    let mut found = Vec::new();
+    if !kind.target_kinds().contains(&object.kind) {
+        return found;
+    }
+    for policy in view.attached(kind, object) {
+        for PolicyVersion { named, protection, .. } in versions(view, &policy) {
+            let sections =
+                named.into_iter().filter(|target| target.object == *object).map(|target| target.section);
+            found.extend(sections.map(|section| PolicyAttachment {
+                policy: policy.clone(),
+                section,
+                protection,
+            }));
+        }
+    }
+    // Only Envoy Gateway's kinds have selectors.
+    if kind.is_envoy_gateway_policy() {
+        let namespace = Arc::clone(&object.namespace);
+        let selectors = view.get(&SelectorsIn { policy_kind: kind, target_kind: object.kind, namespace });
+        let selecting = selectors.iter().filter(|(selector, _)| selector.selects(view, object));
+        found.extend(selecting.map(|(_, attachment)| attachment.clone()));
+    }
+    found
+}
+
+/// The selectors of one policy kind that apply to one target kind in a namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct SelectorsIn {
+    policy_kind: Kind,
+    target_kind: Kind,
+    namespace: Arc<str>,
+}
+
+impl Query for SelectorsIn {
+    type Value = Vec<(Selector, PolicyAttachment)>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let applies =
+            |selector: &Selector| selector.kind == self.target_kind && selector.covers(view, &self.namespace);
+        let mut found = Vec::new();
+        for policy in view.selecting(self.policy_kind, self.target_kind) {
+            for PolicyVersion { selectors, protection, .. } in versions(view, &policy) {
+                let attachment = PolicyAttachment { policy: policy.clone(), section: None, protection };
+                found.extend(
+                    selectors.into_iter().filter(applies).map(|selector| (selector, attachment.clone())),
+                );
+            }
+        }
+        found
+    }
+}
+
+/// A policy that was meant for an object but misses it: it misspells the group or kind, or names a section that the
+/// object does not have.
+pub(crate) fn misdirected_policy(view: &View<'_>, kind: Kind, key: &ObjectKey) -> Option<ObjectKey> {
+    let exists = |section: &Arc<str>| view.object(key).is_some_and(|object| has_section(object, section));
+    view.attached(kind, key).into_iter().find(|policy| {
+        let mut targets = all_targets(view, policy);
+        targets.retain(|target| target.object == *key);
+        targets.is_empty() || !targets.iter().filter_map(|target| target.section.as_ref()).all(exists)
     })
 }
 
-/// A policy's selector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Selector {
-    pub(super) policy: ObjectKey,
-    pub(super) kind: Kind,
-    namespaces: Allowed,
-    labels: LabelSelector,
-}
-
-/// The selectors of a policy that name a kind that it can target.
-pub(super) fn selectors(policy: &ObjectKey, spec: &PolicySpec) -> impl Iterator<Item = Selector> {
-    spec.target_selectors.iter().filter_map(|written| Selector::read(policy, written))
-}
-
-impl Selector {
-    fn read(policy: &ObjectKey, written: &TargetSelector) -> Option<Selector> {
-        let kind = policy.kind.meant_target(written.group.as_str(), written.kind.as_str())?;
-        let namespaces = match &written.namespaces {
-            None => Allowed::Namespace(Arc::clone(&policy.namespace)),
-            Some(written) => match Allowed::read(&written.from, written.selector.as_ref(), &policy.namespace)
-            {
-                // What cannot be understood selects more, never less; other namespaces still need a grant.
-                Allowed::Selected(selector) if selector.validate().is_err() => Allowed::All,
-                Allowed::None => Allowed::All,
-                allowed => allowed,
-            },
-        };
-        Some(Selector { policy: policy.clone(), kind, namespaces, labels: written.labels() })
-    }
-
-    /// Whether it looks in a namespace.
-    pub(super) fn reaches(&self, view: &View<'_>, namespace: &Arc<str>) -> bool {
-        self.namespaces.admits(view, namespace)
-    }
-
-    /// Whether it selects an object of a namespace that it [reaches](Selector::reaches). An invalid one selects all.
-    pub(super) fn selects(&self, view: &View<'_>, target: &ObjectKey) -> bool {
-        let Some(object) = view.object(target) else { return false };
-        let none = Default::default();
-        let labels = object.metadata().labels.as_ref().unwrap_or(&none);
-        let (from, kind) = (Referrer::of(&self.policy), target.kind);
-        self.labels.matches(labels).unwrap_or(true)
-            && permits(view, &from, kind.group(), kind.as_str(), &target.namespace, &target.name)
-    }
-
-    /// Everything that it selects.
-    pub(super) fn targets(&self, view: &View<'_>) -> Vec<Target> {
-        let mut keys = match &self.namespaces {
-            Allowed::Namespace(namespace) => view.in_namespace(self.kind, namespace),
-            _ => view.all(self.kind),
-        };
-        keys.retain(|key| self.reaches(view, &key.namespace) && self.selects(view, key));
-        keys.into_iter().map(|object| Target { object, section: None }).collect()
-    }
-}
-
-/// Whether an object has a listener or rule of this name.
-pub(super) fn has_section(object: &Object, name: &SectionName) -> bool {
-    let is_named = |other: &Option<SectionName>| other.as_ref() == Some(name);
+/// Whether an object has a listener, rule or port with this name.
+pub(super) fn has_section(object: &Object, name: &str) -> bool {
+    let is_named = |other: &Option<SectionName>| other.as_ref().is_some_and(|other| other.as_str() == name);
     match object {
-        Object::Gateway(gateway) => gateway.spec.listeners.iter().any(|listener| listener.name == *name),
-        Object::ListenerSet(set) => set.spec.listeners.iter().any(|listener| listener.name == *name),
+        Object::Gateway(gateway) => {
+            gateway.spec.listeners.iter().any(|listener| listener.name.as_str() == name)
+        }
+        Object::ListenerSet(set) => set.spec.listeners.iter().any(|listener| listener.name.as_str() == name),
         Object::HttpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
         Object::GrpcRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
         Object::TlsRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
         Object::TcpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
         Object::UdpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
+        Object::Service(service) => {
+            let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+            ports.any(|port| port.name.as_deref() == Some(name))
+        }
         _ => false,
     }
 }

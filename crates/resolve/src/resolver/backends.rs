@@ -1,4 +1,4 @@
-//! Which clusters and endpoints routes and the filters of listeners lead to, counted, so that a route's change costs its own backends.
+//! Reference counts of the clusters and endpoints in use, so that a route change costs only its own backends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,31 +11,31 @@ use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model, Shar
 pub(super) struct Backends {
     clusters: BTreeMap<ClusterKey, (Arc<Cluster>, usize)>,
     endpoints: HashMap<EndpointsKey, usize, FixedState>,
-    turnover: Turnover,
-    /// What differs from the model that was published last: nothing stands for "gone".
+    endpoint_changes: EndpointChanges,
+    /// Changes since the model was last published. `None` means removed.
     unpublished_clusters: BTreeMap<ClusterKey, Option<Arc<Cluster>>>,
     unpublished_endpoints: BTreeMap<EndpointsKey, Option<Arc<Endpoints>>>,
 }
 
-/// Endpoints that came into use, and that fell out of it.
+/// The endpoint sets that came into use or went out of use.
 #[derive(Default)]
-pub(super) struct Turnover {
+pub(super) struct EndpointChanges {
     pub(super) new: BTreeSet<EndpointsKey>,
     pub(super) gone: BTreeSet<EndpointsKey>,
 }
 
 impl Backends {
-    /// Notes that an object leads to new clusters in the place of old ones.
-    pub(super) fn exchange(&mut self, old: &[Arc<Cluster>], new: &[Arc<Cluster>]) {
+    /// Replaces the clusters that an object uses.
+    pub(super) fn replace_clusters(&mut self, old: &[Arc<Cluster>], new: &[Arc<Cluster>]) {
         for cluster in new {
-            self.enter(cluster);
+            self.acquire(cluster);
         }
         for cluster in old {
-            self.leave(&cluster.key);
+            self.release(&cluster.key);
         }
     }
 
-    fn enter(&mut self, cluster: &Arc<Cluster>) {
+    fn acquire(&mut self, cluster: &Arc<Cluster>) {
         let key = &cluster.key;
         if let Some((held, uses)) = self.clusters.get_mut(key) {
             *uses += 1;
@@ -49,12 +49,12 @@ impl Backends {
         self.clusters.insert(key.clone(), (Arc::clone(cluster), 1));
         let uses = self.endpoints.entry(key.endpoints.clone()).or_insert(0);
         *uses += 1;
-        if *uses == 1 && !self.turnover.gone.remove(&key.endpoints) {
-            self.turnover.new.insert(key.endpoints.clone());
+        if *uses == 1 && !self.endpoint_changes.gone.remove(&key.endpoints) {
+            self.endpoint_changes.new.insert(key.endpoints.clone());
         }
     }
 
-    fn leave(&mut self, key: &ClusterKey) {
+    fn release(&mut self, key: &ClusterKey) {
         let Some((_, uses)) = self.clusters.get_mut(key) else { return };
         *uses -= 1;
         if *uses > 0 {
@@ -66,26 +66,26 @@ impl Backends {
         *uses -= 1;
         if *uses == 0 {
             self.endpoints.remove(&key.endpoints);
-            if !self.turnover.new.remove(&key.endpoints) {
-                self.turnover.gone.insert(key.endpoints.clone());
+            if !self.endpoint_changes.new.remove(&key.endpoints) {
+                self.endpoint_changes.gone.insert(key.endpoints.clone());
             }
         }
     }
 
-    /// What came into use and fell out of it since the last call.
-    pub(super) fn take_turnover(&mut self) -> Turnover {
-        let turnover = std::mem::take(&mut self.turnover);
-        for key in &turnover.gone {
+    /// The changes since the last call.
+    pub(super) fn take_endpoint_changes(&mut self) -> EndpointChanges {
+        let endpoint_changes = std::mem::take(&mut self.endpoint_changes);
+        for key in &endpoint_changes.gone {
             self.unpublished_endpoints.insert(key.clone(), None);
         }
-        turnover
+        endpoint_changes
     }
 
     pub(super) fn set_endpoints(&mut self, endpoints: &Arc<Endpoints>) {
         self.unpublished_endpoints.insert(endpoints.key.clone(), Some(Arc::clone(endpoints)));
     }
 
-    /// Brings the model up to date; answers whether it is another than before.
+    /// Updates the model and returns whether it changed.
     pub(super) fn publish(&mut self, model: &mut Arc<Model>) -> bool {
         let clusters = std::mem::take(&mut self.unpublished_clusters);
         let endpoints = std::mem::take(&mut self.unpublished_endpoints);
@@ -101,7 +101,7 @@ impl Backends {
     }
 }
 
-/// The entries that are not, or not by the same allocation, what a map has.
+/// The entries that differ from the map's, compared by pointer.
 fn differing<K: Ord, V>(
     map: &SharedMap<K, Arc<V>>,
     entries: BTreeMap<K, Option<Arc<V>>>,
@@ -113,7 +113,7 @@ fn differing<K: Ord, V>(
     entries.into_iter().filter(differs).collect()
 }
 
-/// Replaces entries of a shared map, which stays shared where there is nothing to replace.
+/// Replaces entries of a shared map. It is not copied if there is nothing to replace.
 fn replace<K: Ord + Clone, V: Clone>(map: &mut Arc<SharedMap<K, V>>, entries: Vec<(K, Option<V>)>) {
     if entries.is_empty() {
         return;

@@ -8,22 +8,22 @@ use portcullis_model::HostPattern;
 
 use crate::view::View;
 
-/// What every route says, whatever its kind.
+/// The fields that routes of every kind have.
 #[derive(Clone, Copy)]
-pub(crate) struct Common<'a> {
+pub(crate) struct CommonRouteSpec<'a> {
     pub(crate) metadata: &'a ObjectMeta,
     pub(crate) parent_refs: &'a [ParentRef],
-    /// None for kinds that know no hostnames.
+    /// Empty for kinds without hostnames.
     hostnames: &'a [Hostname],
 }
 
-impl<'a> Common<'a> {
-    /// Of a route; nothing if it does not exist, or is no route.
-    pub(crate) fn read(view: &View<'a>, key: &ObjectKey) -> Option<Common<'a>> {
+impl<'a> CommonRouteSpec<'a> {
+    /// `None` if the object does not exist or is not a route.
+    pub(crate) fn read(view: &View<'a>, key: &ObjectKey) -> Option<CommonRouteSpec<'a>> {
         let object = view.object(key)?;
         let parent_refs = object.route_parents()?;
         let hostnames = object.route_hostnames();
-        Some(Common { metadata: object.metadata(), parent_refs, hostnames })
+        Some(CommonRouteSpec { metadata: object.metadata(), parent_refs, hostnames })
     }
 
     /// The hostnames as they are written, in their order.
@@ -31,7 +31,7 @@ impl<'a> Common<'a> {
         self.hostnames.iter().enumerate()
     }
 
-    /// The route's own hostnames; one that names none takes every host.
+    /// The route's distinct hostnames. A route without any matches every host.
     pub(crate) fn hostnames(&self) -> Vec<HostPattern> {
         let mut hostnames: Vec<HostPattern> = Vec::with_capacity(self.hostnames.len());
         for hostname in self.hostnames {

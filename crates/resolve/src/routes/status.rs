@@ -1,33 +1,35 @@
-//! What is said about a route.
+//! The status and diagnostics of a route.
 
 use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};
 
 use super::unserved::{self, UnservedRoute};
-use super::{Common, RouteMeaning};
-use crate::attachment::{Attachment, Reach, ReachOf};
+use super::{CommonRouteSpec, ResolvedRoute};
+use crate::attachment::{AttachedRoute, AttachedRouteOf, Attachment};
 use crate::causes::{HOSTNAME_IS_ADDRESS, ROUTE_NO_PARENT, ROUTE_PARENT_UNKNOWN};
 use crate::finding::{Conditions, Finding, condition};
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
-use crate::{policies, refused_by_engine};
+use crate::{engine_rejections, policies};
 
-/// The status of a route of a kind that is served: an entry for each of its parents that is ours.
+/// The status of a route of a supported kind, with an entry for each managed parent.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    let Some(route) = Common::read(view, key) else { return Outcome::default() };
-    let reach = view.get(&ReachOf { route: key.clone() });
-    let Reach { meaning, attachments } = &*reach;
-    let Some(meaning) = meaning.as_ref() else { return Outcome::default() };
+    let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
+    let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
+    let AttachedRoute { resolved_route, attachments } = &*attached_route;
+    let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
     let generation = route.metadata.generation.unwrap_or(1);
     let mut findings = Vec::new();
-    let refused = refused_by_engine::findings(view, key);
+    let refused = engine_rejections::findings(view, key);
     let mut parents = Vec::with_capacity(attachments.len());
     let references = FieldPath::of("spec").field("parentRefs");
     for (index, reference) in route.parent_refs.iter().enumerate() {
         let path = references.index(index);
         let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
-            let message =
-                format!("parent {} {} does not exist or is not ours", reference.kind, reference.name);
+            let message = format!(
+                "parent {} {} does not exist or belongs to another controller",
+                reference.kind, reference.name
+            );
             findings.push(Finding::new(&ROUTE_PARENT_UNKNOWN, path, message));
             continue;
         };
@@ -39,24 +41,24 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
             controller_name: attachment.controller.clone(),
-            conditions: conditions(generation, attachment, meaning, unserved.as_ref(), &refused),
+            conditions: conditions(generation, attachment, resolved_route, unserved.as_ref(), &refused),
         });
     }
     findings.extend(notes(&route));
     findings.extend(refused);
-    findings.extend(meaning.findings.iter().cloned());
+    findings.extend(resolved_route.findings.iter().cloned());
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
 
 fn conditions(
     generation: i64,
     attachment: &Attachment,
-    meaning: &RouteMeaning,
+    resolved_route: &ResolvedRoute,
     unserved: Option<&UnservedRoute>,
     refused: &[Finding],
 ) -> Vec<Condition> {
     let mut conditions = Conditions::at(generation);
-    match (&attachment.listeners, &meaning.refusal) {
+    match (&attachment.listeners, &resolved_route.rejection) {
         (Err(cause), _) => conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary),
         (Ok(_), Some((cause, message))) => conditions.no(condition::ACCEPTED, cause.reason, message.clone()),
         (Ok(_), None) => match unserved {
@@ -65,23 +67,23 @@ fn conditions(
         },
     }
     let resolved = "all references are resolved";
-    conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &meaning.unresolved);
-    // Never of a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
-    if let Some(dropped) = meaning.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
+    conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &resolved_route.unresolved);
+    // Never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
+    if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
         conditions.yes(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
     }
-    if let Some(closed) = &meaning.closed {
-        policies::report_closures(&mut conditions, &closed.policies);
+    if let Some(blocked) = &resolved_route.blocked {
+        policies::report_blocks(&mut conditions, &blocked.policies);
     }
-    refused_by_engine::tell(&mut conditions, refused);
+    engine_rejections::add_condition(&mut conditions, refused);
     conditions.finish()
 }
 
-fn notes(route: &Common<'_>) -> Vec<Finding> {
+fn notes(route: &CommonRouteSpec<'_>) -> Vec<Finding> {
     let spec = FieldPath::of("spec");
     let mut notes = Vec::new();
     for (index, host) in route.written_hostnames().filter(|(_, host)| host.is_ip_address()) {
-        let message = format!("the hostname {host} is an address and matches nothing");
+        let message = format!("the hostname {host} is an IP address and matches nothing");
         notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, spec.field("hostnames").index(index), message));
     }
     if route.parent_refs.is_empty() {

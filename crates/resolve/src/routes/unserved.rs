@@ -10,18 +10,18 @@ use crate::finding::Finding;
 use crate::listeners::{Unserved, UnservedListeners};
 use crate::view::View;
 
-/// Listeners that a message names at most.
+/// The most listeners that a message names.
 const NAMED: usize = 3;
 
-/// How far a route is not served through one parent.
+/// Describes the unserved listeners of one parent of a route.
 pub(super) struct UnservedRoute {
     cause: &'static Cause,
     message: String,
-    /// Whether the engine has logged every cause; one line for each route would only repeat it.
+    /// Whether the engine has logged every cause. A log line per route would only repeat it.
     is_reported: bool,
 }
 
-/// Nothing if the route is not attached, or if all listeners that it is attached to are served.
+/// `None` if the route is not attached, or if all listeners that it is attached to are served.
 pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
     let attached = attachment.listeners.as_ref().ok()?;
     let all = view.get(&UnservedListeners { owner: attachment.parent.clone() });
@@ -29,7 +29,7 @@ pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRou
     if unserved.is_empty() {
         return None;
     }
-    let (cause, verdict) = match unserved.len() == attached.len() {
+    let (cause, extent) = match unserved.len() == attached.len() {
         true => (&ROUTE_NOT_SERVED, "nothing serves"),
         false => (&ROUTE_PARTLY_SERVED, "only some listeners serve"),
     };
@@ -38,7 +38,7 @@ pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRou
     let reasons = named.chain(more).collect::<Vec<_>>().join("; ");
     let parent = &attachment.parent;
     let message = format!(
-        "{verdict} the route through {} {}/{} ({reasons})",
+        "{extent} the route through {} {}/{} ({reasons})",
         parent.kind, parent.namespace, parent.name
     );
     Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|one| one.is_reported) })

@@ -12,10 +12,10 @@ pub(super) const SIGNATURES: &str = "signatureAlgorithms";
 /// Every option, without prefix.
 pub(super) const OPTIONS: [&str; 6] = [ALPN, CIPHERS, CURVES, MINIMUM, MAXIMUM, SIGNATURES];
 
-/// Those that mean something towards backends.
+/// The options that apply to backend connections.
 pub(super) const OPTIONS_FOR_BACKENDS: [&str; 5] = [CIPHERS, CURVES, MINIMUM, MAXIMUM, SIGNATURES];
 
-/// A TLS version by name, with those that no engine of ours serves.
+/// A TLS version, including those that neither engine supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Version {
     V1_0,
@@ -25,7 +25,7 @@ pub(super) enum Version {
 }
 
 impl Version {
-    /// The nearest version that is served.
+    /// The nearest supported version.
     pub(super) fn served(self) -> TlsVersion {
         if self == Version::V1_3 { TlsVersion::V1_3 } else { TlsVersion::V1_2 }
     }
@@ -41,22 +41,22 @@ pub(super) fn version(name: &str) -> Option<Version> {
     })
 }
 
-/// Values of which there are more than engines of ours serve.
+/// A type of option value that has valid names which neither engine supports.
 pub(super) trait Known: Named {
-    /// Names that mean something, though no engine of ours serves them.
-    const LACKING: &'static [&'static str];
+    /// Valid names that neither engine supports.
+    const UNSUPPORTED: &'static [&'static str];
 
-    fn lacking(name: &str) -> bool {
-        Self::LACKING.contains(&name)
+    fn is_unsupported(name: &str) -> bool {
+        Self::UNSUPPORTED.contains(&name)
     }
 }
 
 impl Known for Alpn {
-    const LACKING: &'static [&'static str] = &[];
+    const UNSUPPORTED: &'static [&'static str] = &[];
 }
 
 impl Known for CipherSuite {
-    const LACKING: &'static [&'static str] = &[
+    const UNSUPPORTED: &'static [&'static str] = &[
         "ECDHE-ECDSA-AES128-SHA",
         "ECDHE-RSA-AES128-SHA",
         "AES128-GCM-SHA256",
@@ -69,9 +69,9 @@ impl Known for CipherSuite {
 }
 
 impl Known for Curve {
-    const LACKING: &'static [&'static str] = &["P-521"];
+    const UNSUPPORTED: &'static [&'static str] = &["P-521"];
 }
 
 impl Known for SignatureScheme {
-    const LACKING: &'static [&'static str] = &["ecdsa_secp521r1_sha512", "ecdsa_sha1", "rsa_pkcs1_sha1"];
+    const UNSUPPORTED: &'static [&'static str] = &["ecdsa_secp521r1_sha512", "ecdsa_sha1", "rsa_pkcs1_sha1"];
 }

@@ -1,4 +1,4 @@
-//! The TLS settings of a Backend and of an EnvoyProxy of gateway.envoyproxy.io, as the options that say the same.
+//! Converts the TLS fields of a Backend or EnvoyProxy to the equivalent TLS options.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use super::PREFIXES;
 use super::names::{CIPHERS, CURVES, MAXIMUM, MINIMUM, SIGNATURES};
 
 /// Options by their keys.
-pub(crate) type Written = BTreeMap<Arc<str>, Arc<str>>;
+pub(crate) type RawOptions = BTreeMap<Arc<str>, Arc<str>>;
 
-/// The fields, each with the option that means the same.
+/// Each field with its equivalent option.
 const FIELDS: [(&str, &str); 5] = [
     ("minVersion", MINIMUM),
     ("maxVersion", MAXIMUM),
@@ -22,7 +22,7 @@ const FIELDS: [(&str, &str); 5] = [
     ("signatureAlgorithms", SIGNATURES),
 ];
 
-/// Names that IANA gives to suites, and OpenSSL's for the same.
+/// The IANA and OpenSSL names of cipher suites.
 const SUITES: [(&str, &str); 14] = [
     ("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"),
     ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "ECDHE-RSA-AES128-GCM-SHA256"),
@@ -40,7 +40,7 @@ const SUITES: [(&str, &str); 14] = [
     ("TLS_RSA_WITH_AES_256_CBC_SHA", "AES256-SHA"),
 ];
 
-/// What both kinds of objects say.
+/// The TLS fields common to Backend and EnvoyProxy.
 struct Settings<'t> {
     versions: [Option<&'t TlsVersion>; 2],
     ciphers: &'t [Arc<str>],
@@ -48,8 +48,8 @@ struct Settings<'t> {
     signatures: &'t [Arc<str>],
 }
 
-/// The options of a policy, if there is one, and those of a Backend that the policy says nothing of.
-pub(crate) fn merged(tls: &BackendTls, policy: Option<&Written>) -> Written {
+/// The options of a policy, if there is one, plus the Backend's settings that the policy does not set.
+pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOptions {
     let mut options = policy.cloned().unwrap_or_default();
     let settings = Settings {
         versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
@@ -58,7 +58,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&Written>) -> Written {
         signatures: &tls.signature_algorithms,
     };
     for (option, value) in written(&settings) {
-        if !says(&options, option) {
+        if !sets(&options, option) {
             options.insert(key(option).into(), value);
         }
     }
@@ -66,7 +66,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&Written>) -> Written {
 }
 
 /// The options of an EnvoyProxy.
-pub(crate) fn of_proxy(tls: &UpstreamTls) -> Written {
+pub(crate) fn of_proxy(tls: &UpstreamTls) -> RawOptions {
     let settings = Settings {
         versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
         ciphers: &tls.ciphers,
@@ -76,21 +76,22 @@ pub(crate) fn of_proxy(tls: &UpstreamTls) -> Written {
     written(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
 }
 
-/// What a backend with these options takes from a Gateway's defaults. Setting either version sets both.
-pub(crate) fn inherited(options: &Written) -> InheritedTls {
+/// Which settings a backend with these options inherits from the Gateway's defaults. Setting either version sets
+/// both.
+pub(crate) fn inherited(options: &RawOptions) -> InheritedTls {
     InheritedTls {
-        versions: !says(options, MINIMUM) && !says(options, MAXIMUM),
-        cipher_suites: !says(options, CIPHERS),
-        curves: !says(options, CURVES),
-        signature_schemes: !says(options, SIGNATURES),
+        versions: !sets(options, MINIMUM) && !sets(options, MAXIMUM),
+        cipher_suites: !sets(options, CIPHERS),
+        curves: !sets(options, CURVES),
+        signature_schemes: !sets(options, SIGNATURES),
     }
 }
 
-fn says(options: &Written, option: &str) -> bool {
+fn sets(options: &RawOptions, option: &str) -> bool {
     PREFIXES.iter().any(|prefix| options.contains_key(format!("{prefix}{option}").as_str()))
 }
 
-/// The field of a Backend's `tls` that an option stands for.
+/// The field of a Backend's `tls` that corresponds to an option.
 pub(crate) fn field_of(option: &str) -> Option<&'static str> {
     FIELDS.iter().find(|(_, name)| key(name) == option).map(|(field, _)| *field)
 }
@@ -122,16 +123,16 @@ fn openssl(name: &str) -> &str {
     SUITES.iter().find(|(iana, _)| *iana == name).map_or(name, |(_, openssl)| openssl)
 }
 
-/// Application protocols, and those of the list that are not spoken.
+/// Splits a list of ALPN protocols into supported and unsupported ones.
 pub(crate) fn protocols(list: &[Arc<str>]) -> (Vec<Alpn>, Vec<&str>) {
-    let mut spoken = Vec::new();
+    let mut supported = Vec::new();
     let mut others = Vec::new();
     for name in list {
         match Alpn::parse(name) {
-            Some(protocol) if spoken.contains(&protocol) => {}
-            Some(protocol) => spoken.push(protocol),
+            Some(protocol) if supported.contains(&protocol) => {}
+            Some(protocol) => supported.push(protocol),
             None => others.push(&**name),
         }
     }
-    (spoken, others)
+    (supported, others)
 }

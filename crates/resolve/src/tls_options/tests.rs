@@ -4,11 +4,11 @@ use super::*;
 
 fn read(protocol: Protocol, options: &[(&str, &str)]) -> Result<Options, Vec<String>> {
     let raw = options.iter().map(|(key, value)| (Arc::from(*key), Arc::from(*value))).collect();
-    let faults = |faults: Vec<OptionFault>| faults.iter().map(ToString::to_string).collect();
-    parse(&raw, protocol, &Capabilities::native()).map_err(faults)
+    let errors = |errors: Vec<OptionError>| errors.iter().map(ToString::to_string).collect();
+    parse(&raw, protocol, &Capabilities::native()).map_err(errors)
 }
 
-/// What is not set has the same defaults in every engine.
+/// Unset options have the same defaults on every engine.
 #[test]
 fn nothing_set() {
     let options = read(Protocol::Https, &[]).unwrap();
@@ -16,7 +16,7 @@ fn nothing_set() {
     assert!(options.dropped.is_empty() && options.foreign.is_empty());
 }
 
-/// Lists keep their order, and blanks around items do not count.
+/// Lists keep their order, and whitespace around items is ignored.
 #[test]
 fn lists_in_order() {
     let options = read(
@@ -37,7 +37,7 @@ fn lists_in_order() {
     assert_eq!((options.min_version, options.max_version), (TlsVersion::V1_3, TlsVersion::V1_3));
 }
 
-/// A known value that the engine lacks is left out, and said so.
+/// A valid value that the engine does not support is dropped and reported.
 #[test]
 fn lacking_values_are_dropped() {
     let options = read(
@@ -59,48 +59,48 @@ fn lacking_values_are_dropped() {
     assert_eq!(options.dropped.iter().map(ToString::to_string).collect::<Vec<_>>(), dropped);
 }
 
-/// Keys of other domains mean nothing to us.
+/// Keys of other implementations are ignored.
 #[test]
 fn foreign_keys() {
     let options = read(Protocol::Https, &[("example.com/x", "y")]).unwrap();
     assert_eq!(options.foreign, [Arc::from("example.com/x")]);
 }
 
-/// One option under both prefixes must say the same.
+/// An option set under both prefixes must have the same value.
 #[test]
 fn both_prefixes() {
     let one = ("portcullis.dev/ecdhCurves", "X25519,P-256");
     assert!(read(Protocol::Https, &[one, ("microgateway.airlock.com/ecdhCurves", "X25519, P-256")]).is_ok());
-    let faults = read(Protocol::Https, &[one, ("microgateway.airlock.com/ecdhCurves", "P-256")]).unwrap_err();
+    let errors = read(Protocol::Https, &[one, ("microgateway.airlock.com/ecdhCurves", "P-256")]).unwrap_err();
     assert_eq!(
-        faults,
+        errors,
         [
             r#"portcullis.dev/ecdhCurves: "X25519,P-256" contradicts "P-256" of microgateway.airlock.com/ecdhCurves"#
         ]
     );
 }
 
-/// What refuses the listener, naming key and value.
+/// Errors name the key and the value.
 #[test]
-fn refusals() {
+fn invalid_options() {
     for (protocol, key, value, why) in [
-        (Protocol::Https, "portcullis.dev/unheard", "1", r#"there is no such option (value "1")"#),
+        (Protocol::Https, "portcullis.dev/unheard", "1", r#"unknown option (value "1")"#),
         (Protocol::Https, "ciphers", "x", r#"a key without a prefix is reserved (value "x")"#),
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h2,", r#"an item of "h2," is empty"#),
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h2, h2", r#""h2" is repeated"#),
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h3", r#""h3" is unknown"#),
-        (Protocol::Https, "portcullis.dev/ecdhCurves", "P-521", r#"nothing of "P-521" can be served"#),
+        (Protocol::Https, "portcullis.dev/ecdhCurves", "P-521", r#"none of "P-521" is supported"#),
         (
             Protocol::Https,
             "portcullis.dev/minimumVersion",
             "1.2",
-            r#""1.2" is none of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"#,
+            r#""1.2" is not one of TLSv1_0, TLSv1_1, TLSv1_2, TLSv1_3"#,
         ),
         (
             Protocol::Https,
             "portcullis.dev/maximumVersion",
             "TLSv1_1",
-            r#""TLSv1_1" is below TLSv1_2, the lowest version served"#,
+            r#""TLSv1_1" is below TLSv1_2, the lowest supported version"#,
         ),
         (
             Protocol::Http3,
@@ -114,6 +114,6 @@ fn refusals() {
     let least = [("portcullis.dev/maximumVersion", "TLSv1_3")];
     assert!(read(Protocol::Http3, &least).is_ok(), "what HTTP/3 needs is enough");
     let both = [("portcullis.dev/minimumVersion", "TLSv1_3"), ("portcullis.dev/maximumVersion", "TLSv1_2")];
-    let faults = read(Protocol::Https, &both).unwrap_err();
-    assert_eq!(faults, [r#"portcullis.dev/minimumVersion: "TLSv1_3" is above the maximum version"#]);
+    let errors = read(Protocol::Https, &both).unwrap_err();
+    assert_eq!(errors, [r#"portcullis.dev/minimumVersion: "TLSv1_3" is above the maximum version"#]);
 }

@@ -93,7 +93,7 @@ given:
   - {BackendTLSPolicy: b, created: 2026-01-02, targetRefs: [{group: "", kind: Service, name: app}], validation: {wellKnownCACertificates: System, hostname: b.test}}
 expect:
   BackendTLSPolicy/a: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
-  BackendTLSPolicy/b: {ancestors: [{ref: gw, Accepted: False/Conflicted ~ BackendTLSPolicy/default/a governs, ResolvedRefs: True/ResolvedRefs}], findings: [PC0512]}
+  BackendTLSPolicy/b: {ancestors: [{ref: gw, Accepted: False/Conflicted ~ BackendTLSPolicy/default/a takes precedence, ResolvedRefs: True/ResolvedRefs}], findings: [PC0512]}
   model: {tls: {"app:80": [a.test, from System]}}
 then:
   - given: [{BackendTLSPolicy: z, created: 2026-01-01, targetRefs: [{group: "", kind: Service, name: app}], validation: {hostname: z.test, caCertificateRefs: [{group: "", kind: ConfigMap, name: none}]}}]
@@ -136,7 +136,7 @@ given:
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
   - {BackendTLSPolicy: p, targetRefs: [{group: "", kind: Service, name: app, sectionName: two}], validation: {wellKnownCACertificates: System, hostname: app.test}}
 expect:
-  BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/TargetNotFound ~ no port called, ResolvedRefs: True/ResolvedRefs}], findings: [PC0513]}
+  BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/TargetNotFound ~ no port named, ResolvedRefs: True/ResolvedRefs}], findings: [PC0513]}
   model: {rules: {r: ["500 backend_guarded 1"]}, tls: {}}
 then:
   - remove: [Service/app]

@@ -11,7 +11,7 @@ given:
   - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
 expect:
   SecurityPolicy/p:
-    ancestors: [{ref: gw/web, Accepted: "False/NotEnforced = SecurityPolicy is not enforced yet: all traffic of HTTPRoute/default/r section admin is refused"}]
+    ancestors: [{ref: gw/web, Accepted: "False/NotEnforced = SecurityPolicy is not enforced yet: all traffic of HTTPRoute/default/r section admin is blocked"}]
     findings: [PC0253]
   HTTPRoute/r: {parents: [{ref: gw/web, Accepted: True/Accepted, portcullis.dev/PolicyNotApplied: True/NotEnforced ~ SecurityPolicy/default/p}]}
   Gateway/gw: {listeners: {web: {attachedRoutes: 1}}}
@@ -57,7 +57,7 @@ given:
   - {HTTPRoute: other/c, labels: {auth: sso}, parentRefs: [{name: gw, namespace: default}], rules: *redirect}
   - {SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchLabels: {auth: sso}, namespaces: {from: All}}]}
 expect:
-  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ of HTTPRoute/default/a is refused}]}
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ of HTTPRoute/default/a is blocked}]}
   model: {rules: {a: [500 filter_unresolved], b: [redirect 302], c: [redirect 302]}}
 then:
   - given:
@@ -120,7 +120,7 @@ expect: {model: {rules: {a: [500 filter_unresolved], b: [redirect 302]}}}
 then:
   - given: [{SecurityPolicy: p, rejected: beside its last good version, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
     expect:
-      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ targetRefz ~ is refused}]}
+      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ targetRefz ~ is blocked}]}
       model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved]}}
   - given: [{SecurityPolicy: p, rejected: alone, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
     expect: {model: {rules: {a: [redirect 302], b: [500 filter_unresolved]}}}

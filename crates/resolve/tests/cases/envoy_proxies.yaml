@@ -54,7 +54,7 @@ given:
     listeners: [{name: web, port: 80, protocol: HTTP}]
 expect:
   EnvoyProxy/p:
-    ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ spec.bootstrap is not for this engine ~ spec.extraArgs}]
+    ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ spec.bootstrap is not supported by this engine ~ spec.extraArgs}]
     findings: [PC0350, PC0354]
   Gateway/gw: {Accepted: False/InvalidParameters ~ spec.bootstrap ~ spec.extraArgs, findings: [PC0305, PC0313]}
   model: {ports: {}}
@@ -77,7 +77,7 @@ then:
 name: from files, under a foreign controllerName, a field of another engine is a warning
 given:
   - {GatewayClass: vendor, controllerName: gateway.envoyproxy.io/gatewayclass-controller, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
-  - {EnvoyProxy: p, extraArgs: [--disable-extensions], filterOrder: [{name: envoy.filters.http.cors, after: envoy.filters.http.fault}]}
+  - {EnvoyProxy: p, extraArgs: [--disable-extensions]}
   - {Gateway: gw, gatewayClassName: vendor, listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:
   EnvoyProxy/p: {ancestors: [{ref: vendor, Accepted: True/Accepted}], findings: [PC0351]}

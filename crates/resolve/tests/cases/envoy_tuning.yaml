@@ -21,6 +21,20 @@ then:
   - given: [{Gateway: gx, listeners: [{name: web, port: 81, protocol: HTTP}]}]
     expect: {EnvoyProxy/p: {findings: [PC0354]}, model: {tuning: {}}}
 ---
+name: filterOrder reaches the model on the native engine too, and a cycle is InvalidParameters
+given:
+  - {EnvoyProxy: p, filterOrder: [{name: envoy.filters.http.ext_authz, before: envoy.filters.http.cors}]}
+  - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
+  - {Gateway: gw, gatewayClassName: tuned, listeners: [{name: web, port: 80, protocol: HTTP}]}
+expect:
+  EnvoyProxy/p: {findings: []}
+  model: {tuning: {gw/web: {filterOrder: [{filter: envoy.filters.http.ext_authz, place: {before: envoy.filters.http.cors}}]}}}
+then:
+  - given: [{Gateway: gx, listeners: [{name: web, port: 81, protocol: HTTP}]}]
+    expect: {EnvoyProxy/p: {findings: [PC0354]}, model: {tuning: {}}}
+  - given: [{EnvoyProxy: p, filterOrder: [{name: envoy.filters.http.cors, after: envoy.filters.http.cors}]}]
+    expect: {GatewayClass/tuned: {Accepted: False/InvalidParameters ~ filterOrder ~ http.cors}}
+---
 name: filters that would each come before the other are InvalidParameters, whichever is moved last
 engine: [envoy]
 given:

@@ -96,3 +96,40 @@ then:
     expect: {Gateway/gw: {Accepted: True/Accepted}}
   - given: [{GatewayClass: portcullis, controllerName: example.com/other, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxi, name: p}}]
     expect: {GatewayClass/portcullis: {Accepted: False/InvalidParameters}, model: {ports: {}}}
+---
+name: a filter that the engine does not support makes its rule or listener respond with 500
+engine: [without-filters]
+given:
+  - Gateway: gw
+    listeners:
+      - {name: web, port: 80, protocol: HTTP}
+      - name: auth
+        port: 81
+        protocol: HTTP
+        filters: {requests: [&auth {type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: app, port: 80}}}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - HTTPRoute: r
+    parentRefs: [{name: gw, sectionName: web}]
+    rules:
+      - {matches: [{path: {value: /admin}}], filters: [*auth], backendRefs: [{name: app, port: 80}]}
+      - matches: [{path: {value: /backend}}]
+        backendRefs: [{name: app, port: 80, filters: [&headers {type: RequestHeaderModifier, requestHeaderModifier: {remove: [x-user]}}]}]
+      - filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]
+  - GRPCRoute: g
+    parentRefs: [{name: gw, sectionName: web}]
+    rules: [{filters: [*headers], backendRefs: [{name: app, port: 80}]}]
+expect:
+  Gateway/gw:
+    listeners:
+      web: {Accepted: True/Accepted}
+      auth: {Accepted: "False/InvalidListenerFilter = filters.requests[0]: filter ExternalAuth is not supported by this engine"}
+  HTTPRoute/r:
+    parents:
+      - ref: gw/web
+        Accepted: True/Accepted
+        PartiallyInvalid: "True/UnsupportedValue = Dropped Rule 0: filter ExternalAuth is not supported by this engine; Dropped Rule 1: filter RequestHeaderModifier is not supported by this engine"
+  GRPCRoute/g:
+    parents: [{ref: gw/web, Accepted: False/UnsupportedValue = filter RequestHeaderModifier is not supported by this engine}]
+  model:
+    listener filters: {gw/auth: 500 filter_unresolved}
+    rules: {g: [500 rule_invalid], r: [500 rule_invalid, 500 rule_invalid, redirect 302 https]}

@@ -197,7 +197,7 @@ expect:
   HTTPRoute/set: {parents: [{ref: gw, Accepted: True/Accepted}]}
   HTTPRoute/add: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ Host can be set}]}
   HTTPRoute/remove: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ Host can be set}]}
-  HTTPRoute/none: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ is no host}]}
+  HTTPRoute/none: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ is not a valid host}]}
   GRPCRoute/call: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ Host can be set}]}
   HTTPRoute/answer: {parents: [{ref: gw, Accepted: True/Accepted}]}
 ---

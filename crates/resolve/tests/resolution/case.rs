@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::Model;
+use portcullis_model::{FilterKinds, Model};
 use portcullis_resolve::{Engine, NATIVE_CONTROLLER, Placement, Protocol, Resolver, Source, resolve};
 use portcullis_store::Store;
 use serde_json::Value;
@@ -103,6 +103,7 @@ fn engine(words: &Value) -> Result<Engine, String> {
             Some("fleets") => engine.placement = Placement::Fleets,
             Some("envoy") => engine.capabilities = Engine::envoy_from_files().capabilities,
             Some("serving") => engine.assume_bound = false,
+            Some("without-filters") => engine.capabilities.filters = FilterKinds::NONE,
             Some("without-http3") => {
                 engine.capabilities.protocols.retain(|protocol| *protocol != Protocol::Http3);
             }

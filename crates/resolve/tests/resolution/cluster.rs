@@ -227,7 +227,7 @@ fn backends_on_this_machine_or_its_link_are_dropped_unless_allowed() {
             let refs = &status.parents[0].conditions[1];
             assert_eq!(
                 (refs.reason.as_str(), &*refs.message),
-                ("UnsupportedValue", "Backend default/doors leads only where no backend may be")
+                ("UnsupportedValue", "Backend default/doors has only blocked addresses")
             );
         }
         other => panic!("{other:?}"),

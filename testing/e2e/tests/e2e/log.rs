@@ -76,7 +76,7 @@ fn a_reload_tells_what_changed_and_what_came_of_it() {
         &format!("INFO listening local=127.0.0.1:{one} transport=tcp"),
         &format!("INFO listening local=127.0.0.1:{two} transport=tcp"),
         &format!(
-            "WARN parent Gateway wbe does not exist or is not ours object=HTTPRoute/default/r code=\"PC0404\" \
+            "WARN parent Gateway wbe does not exist or belongs to another controller object=HTTPRoute/default/r code=\"PC0404\" \
              place={}:17:16",
             file.display()
         ),
@@ -84,7 +84,7 @@ fn a_reload_tells_what_changed_and_what_came_of_it() {
     replace(&file, &serving(&both, "web"));
     running.expect([
         "INFO reloaded: 1 changed (HTTPRoute/default/r)",
-        "INFO no longer: parent Gateway wbe does not exist or is not ours object=HTTPRoute/default/r code=\"PC0404\"",
+        "INFO no longer: parent Gateway wbe does not exist or belongs to another controller object=HTTPRoute/default/r code=\"PC0404\"",
     ]);
     replace(&file, &serving(&both[..1], "web"));
     running.expect([

@@ -52,11 +52,11 @@ fn every_code_is_one_of_resolution() {
 fn a_missing_target_says_what_may_have_been_meant() {
     assert_eq!(
         said("PC0303", "gatewayClassName: portcullis", "gatewayClassName: portculis"),
-        ["GatewayClass portculis does not exist or is not ours; did you mean portcullis?"]
+        ["GatewayClass portculis does not exist or belongs to another controller; did you mean portcullis?"]
     );
     assert_eq!(
         said("PC0404", "[{name: web, sectionName: http}]", "[{name: wbe}]"),
-        ["parent Gateway wbe does not exist or is not ours; did you mean web?"]
+        ["parent Gateway wbe does not exist or belongs to another controller; did you mean web?"]
     );
     assert_eq!(
         said("PC0501", "[{name: shop, port: 80}]", "[{name: shpo, port: 80}]"),
@@ -77,10 +77,8 @@ fn a_missing_target_says_what_may_have_been_meant() {
 fn a_name_that_is_far_from_all_keeps_the_hint_of_its_rule() {
     assert_eq!(
         said("PC0501", "[{name: shop, port: 80}]", "[{name: inventory, port: 80}]"),
-        [
-            "Service default/inventory does not exist; create the Service, or correct name, namespace and port of the \
-          backendRef"
-        ]
+        ["Service default/inventory does not exist; create the Service, or correct the backendRef's name, \
+          namespace and port"]
     );
 }
 
@@ -89,16 +87,14 @@ fn a_part_that_is_missing_says_which_there_are() {
     assert_eq!(
         said("PC0401", "sectionName: http}", "sectionName: htp}"),
         [
-            "no listener of the parent has the section name and port that the route names; did you mean sectionName: \
+            "no listener of the parent matches the parentRef's sectionName and port; did you mean sectionName: \
           http?"
         ]
     );
     assert_eq!(
         said("PC0401", "sectionName: http}", "sectionName: other}"),
-        [
-            "no listener of the parent has the section name and port that the route names; its listeners are named \
-          http, https"
-        ]
+        ["no listener of the parent matches the parentRef's sectionName and port; its listeners are named \
+          http, https"]
     );
     assert_eq!(
         said("PC0501", "[{name: shop, port: 80}]", "[{name: shop, port: 8}]"),

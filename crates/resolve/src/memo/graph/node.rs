@@ -1,4 +1,5 @@
-//! An input or a query, with its edges. There are four for a route, so a usual one allocates nothing for these.
+//! A node: an input or a query, with its edges. Each route has four nodes, so a typical node stores its edges
+//! inline.
 
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
@@ -8,29 +9,30 @@ use smallvec::SmallVec;
 
 use super::NodeId;
 use super::readers::Readers;
-use crate::memo::{Dam, Erased, Value};
+use crate::memo::{Barrier, Erased, Value};
 use crate::view::Input;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// The value is that of the present inputs.
+    /// The value is up to date.
     Clean,
-    /// Something below may have changed.
-    Suspect,
-    /// Something that it read has changed.
+    /// A transitive dependency has changed.
+    MaybeDirty,
+    /// A direct dependency has changed.
     Dirty,
 }
 
 pub(super) enum Subject {
     Input(Input),
-    Query(Asked),
+    Query(QueryEntry),
 }
 
-/// A query, and what its last run came to.
-pub(super) struct Asked {
+/// A query with its last result.
+pub(super) struct QueryEntry {
     pub(super) query: Arc<dyn Erased>,
     pub(super) value: Option<Value>,
-    /// If it revises, also some that it has forgotten since: their `readers` tell.
+    /// For a query that updates incrementally, this may include dependencies that it has since dropped. Their
+    /// `readers` are authoritative.
     pub(super) reads: SmallVec<[NodeId; 4]>,
 }
 
@@ -40,7 +42,7 @@ pub(super) struct Node {
     pub(super) state: State,
     pub(super) pinned: bool,
     pub(super) revises: bool,
-    /// Whether an input that it read has changed in this wave.
+    /// Whether an input that it read has changed since it last ran.
     pub(super) input_changed: bool,
     pub(super) readers: Readers,
 }
@@ -48,32 +50,32 @@ pub(super) struct Node {
 impl Node {
     pub(super) fn new(subject: Subject, digest: Digest) -> Node {
         let (state, revises) = match &subject {
-            Subject::Query(asked) => (State::Dirty, asked.query.revises()),
+            Subject::Query(query_entry) => (State::Dirty, query_entry.query.revises()),
             Subject::Input(_) => (State::Clean, false),
         };
         Node { subject, digest, state, pinned: false, revises, input_changed: false, readers: Readers::NONE }
     }
 
-    pub(super) fn asked(&self) -> Option<&Asked> {
+    pub(super) fn query_entry(&self) -> Option<&QueryEntry> {
         match &self.subject {
-            Subject::Query(asked) => Some(asked),
+            Subject::Query(query_entry) => Some(query_entry),
             Subject::Input(_) => None,
         }
     }
 
-    pub(super) fn asked_mut(&mut self) -> Option<&mut Asked> {
+    pub(super) fn query_entry_mut(&mut self) -> Option<&mut QueryEntry> {
         match &mut self.subject {
-            Subject::Query(asked) => Some(asked),
+            Subject::Query(query_entry) => Some(query_entry),
             Subject::Input(_) => None,
         }
     }
 
-    pub(super) fn dam(&self) -> Option<Dam> {
-        self.asked()?.query.as_dam()
+    pub(super) fn barrier(&self) -> Option<Barrier> {
+        self.query_entry()?.query.as_barrier()
     }
 }
 
-/// Half of the hash of a subject, which fits in a word with the flags of its node.
+/// Half of a subject's hash, so that it fits in one word with the node's flags.
 #[derive(Clone, Copy)]
 pub(super) struct Digest(u32);
 
@@ -82,7 +84,7 @@ impl Digest {
         Digest((FixedState::default().hash_one(subject) >> 32) as u32)
     }
 
-    /// A table looks at both ends of a hash.
+    /// Repeats the digest, because the hash table uses both the high and the low bits.
     pub(super) fn hash(self) -> u64 {
         u64::from(self.0) << 32 | u64::from(self.0)
     }
@@ -92,7 +94,7 @@ impl Digest {
 mod tests {
     use super::*;
 
-    /// A word more is 2 MB among 40,000 routes.
+    /// One more word would cost 2 MB at 40,000 routes.
     #[test]
     fn a_node_takes_ten_words() {
         assert!(size_of::<Option<Node>>() <= 80, "{}", size_of::<Option<Node>>());

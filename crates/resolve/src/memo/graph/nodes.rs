@@ -1,8 +1,8 @@
-//! Where nodes lie: in chunks, so that growing neither copies megabytes nor leaves them behind.
+//! Node storage. It is chunked, so that growing neither copies megabytes nor leaves them unused.
 
 use super::{Node, NodeId};
 
-/// Nodes of a chunk.
+/// Nodes per chunk.
 const CHUNK: usize = 512;
 
 #[derive(Default)]
@@ -28,15 +28,19 @@ impl Nodes {
         id
     }
 
-    pub(super) fn remove_if(&mut self, id: NodeId, goes: impl FnOnce(&mut Node) -> bool) -> Option<Node> {
-        self.slot(id)?.take_if(goes).inspect(|_| self.free.push(id))
+    pub(super) fn remove_if(
+        &mut self,
+        id: NodeId,
+        should_remove: impl FnOnce(&mut Node) -> bool,
+    ) -> Option<Node> {
+        self.slot(id)?.take_if(should_remove).inspect(|_| self.free.push(id))
     }
 
     fn slot(&mut self, NodeId(id): NodeId) -> Option<&mut Option<Node>> {
         self.chunks.get_mut(id as usize / CHUNK)?.get_mut(id as usize % CHUNK)
     }
 
-    /// Adds a chunk; gives its first place, and the others are free.
+    /// Adds a chunk. Returns its first slot and puts the others on the free list.
     fn grow(&mut self) -> NodeId {
         let first = self.chunks.len() * CHUNK;
         let id = |place: usize| NodeId(u32::try_from(first + place).unwrap_or(u32::MAX));

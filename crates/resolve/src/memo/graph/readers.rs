@@ -1,16 +1,16 @@
-//! Who reads a node: a handful for nearly all, and thousands for a few.
+//! The readers of a node. Nearly all nodes have a handful, and a few have thousands.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 
 use super::NodeId;
 
-/// As many as take no more room than the pointer to more.
+/// The number of readers that fit inline in the space of a pointer.
 const FEW: usize = 3;
 
 /// A set of nodes.
 pub(super) enum Readers {
-    /// The first so many of these.
+    /// A length and an inline array.
     Few(u8, [NodeId; FEW]),
     Many(Box<HashSet<NodeId, FixedState>>),
 }
@@ -36,7 +36,7 @@ impl Readers {
         }
     }
 
-    /// Whether it is new.
+    /// Returns whether `id` was new.
     pub(super) fn insert(&mut self, id: NodeId) -> bool {
         if self.contains(id) {
             return false;

@@ -1,4 +1,4 @@
-//! Keeping who reads whom.
+//! Maintains the dependency edges.
 
 use std::mem;
 
@@ -7,28 +7,28 @@ use smallvec::SmallVec;
 use super::{Graph, Node, NodeId};
 
 impl Graph {
-    /// A query has read these, which are sorted, and nothing else.
+    /// Replaces a query's dependencies with `reads`, which must be sorted.
     pub(crate) fn replace_reads(&mut self, id: NodeId, reads: &[NodeId]) {
-        let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) else { return };
-        if *asked.reads == *reads && !asked.query.revises() {
+        let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
+        if *query_entry.reads == *reads && !query_entry.query.revises() {
             return;
         }
-        let old = mem::replace(&mut asked.reads, SmallVec::from_slice(reads));
+        let old = mem::replace(&mut query_entry.reads, SmallVec::from_slice(reads));
         for read in reads {
             if let Some(read) = self.node_mut(*read) {
                 read.readers.insert(id);
             }
         }
         for read in old.into_iter().filter(|read| reads.binary_search(read).is_err()) {
-            self.leave(id, read);
+            self.remove_reader(id, read);
         }
     }
 
-    /// A query has read these too. What it has forgotten is cleared away when its list is full.
+    /// Adds dependencies to a query. Dropped ones are purged when its list is full.
     pub(crate) fn add_reads(&mut self, id: NodeId, mut more: Vec<NodeId>) {
         more.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
-        let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) else { return };
-        let mut reads = mem::take(&mut asked.reads);
+        let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
+        let mut reads = mem::take(&mut query_entry.reads);
         if reads.len() + more.len() > reads.capacity() {
             reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(id)));
             reads.sort_unstable();
@@ -36,12 +36,12 @@ impl Graph {
             reads.reserve(reads.len() + more.len());
         }
         reads.extend(more);
-        if let Some(asked) = self.node_mut(id).and_then(Node::asked_mut) {
-            asked.reads = reads;
+        if let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) {
+            query_entry.reads = reads;
         }
     }
 
-    pub(crate) fn leave(&mut self, reader: NodeId, read: NodeId) {
+    pub(crate) fn remove_reader(&mut self, reader: NodeId, read: NodeId) {
         if let Some(node) = self.node_mut(read) {
             node.readers.remove(reader);
             if node.readers.is_empty() && !node.pinned {

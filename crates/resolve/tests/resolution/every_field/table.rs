@@ -117,7 +117,7 @@ fn text_of(file: &str) -> String {
         std::fs::read_dir(file.with_extension("")).into_iter().flatten().map(|entry| entry.unwrap().path());
     // What tests with sockets share is a part of each.
     let shared =
-        ["governed.rs", "governed/resources.yaml"].map(|name| file.with_file_name("../src").join(name));
+        ["governed.rs", "governed/resources.yaml"].map(|name| file.with_file_name("../../src").join(name));
     std::iter::once(file.clone())
         .chain(shared)
         .chain(beside)

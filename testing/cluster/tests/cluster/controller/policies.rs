@@ -61,7 +61,7 @@ async fn policies_close_their_targets(stage: &Stage, address: &str) {
     stage.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
     stage.cluster.apply(&route("admin", "admin.example")).unwrap();
     for (kind, name, says) in [
-        ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is refused"),
+        ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is blocked"),
         ("BackendTrafficPolicy", "retry", "no effect on HTTPRoute/site/bystander: retry"),
     ] {
         let is_said = |status: &Value| {

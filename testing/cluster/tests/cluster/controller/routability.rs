@@ -41,7 +41,7 @@ async fn addresses_of_the_cluster_are_those_of_services() {
     let assigned = condition(status, "AddressesAssigned").unwrap();
     assert_eq!((&assigned["status"], &assigned["reason"]), (&json!("False"), &json!("PartiallyAssigned")));
     let message = assigned["message"].as_str().unwrap();
-    for entry in ["spec.addresses[2]", "spec.addresses[4] asks for routability example.com/private"] {
+    for entry in ["spec.addresses[2]", "spec.addresses[4] requests routability example.com/private"] {
         assert!(message.contains(entry), "{message}");
     }
     let address = |index: usize| status["addresses"][index]["value"].as_str().unwrap();

@@ -125,7 +125,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     quick("kubernetes/metric/stats-compression.yaml", &[METRICS]),
     Example {
         lacks: &[
-            "PC0502 ServiceImport submariner-operator/backend-default-cluster2 is of no known kind of backend",
+            "PC0502 ServiceImport submariner-operator/backend-default-cluster2 is not a supported kind of backend",
         ],
         ..alone("kubernetes/multicluster-service.yaml", &[Status(80, "www.example.com", "/", 500)])
     },

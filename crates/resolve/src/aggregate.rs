@@ -1,0 +1,110 @@
+//! Incremental aggregation over the children of some parents. There may be thousands, and an update costs only
+//! those that changed.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::SharedMap;
+
+use crate::engine::Engine;
+use crate::memo::{Changes, Query};
+use crate::view::View;
+
+/// One object's contribution to an aggregate.
+type Contribution<T> = <<T as Aggregate>::Part as Query>::Value;
+
+/// A sum over objects. [`Total`] is the query that computes it.
+pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
+    /// The query for one object's contribution.
+    type Part: Query;
+    /// Cloned on every change, so large parts of it should be shared.
+    type Sum: Clone + Default + Send + Sync;
+
+    /// Whether the parents contribute too.
+    const WITH_PARENTS: bool = false;
+
+    fn parents(&self) -> &[ObjectKey];
+
+    /// The kinds of children that contribute.
+    fn kinds(_: &Engine) -> Vec<Kind> {
+        vec![Kind::ListenerSet]
+    }
+
+    fn part(object: ObjectKey) -> Self::Part;
+
+    fn object(part: &Self::Part) -> &ObjectKey;
+
+    /// Replaces an object's old contribution with its new one. The sum must not depend on the order of objects.
+    fn replace(
+        &self,
+        sum: &mut Self::Sum,
+        old: Option<&Contribution<Self>>,
+        new: Option<&Contribution<Self>>,
+    );
+}
+
+/// Computes an aggregate.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Total<T>(pub(crate) T);
+
+pub(crate) struct Aggregated<T: Aggregate> {
+    pub(crate) sum: T::Sum,
+    contributions: SharedMap<ObjectKey, Arc<Contribution<T>>>,
+}
+
+impl<T: Aggregate> PartialEq for Aggregated<T> {
+    /// The contributions determine the sum.
+    fn eq(&self, other: &Self) -> bool {
+        self.contributions == other.contributions
+    }
+}
+
+impl<T: Aggregate> Total<T> {
+    fn set(
+        &self,
+        Aggregated { sum, contributions }: &mut Aggregated<T>,
+        object: &ObjectKey,
+        contribution: Option<Arc<Contribution<T>>>,
+    ) {
+        contributions.update(object.clone(), |old| {
+            self.0.replace(sum, old.map(Arc::as_ref), contribution.as_deref());
+            contribution
+        });
+    }
+}
+
+impl<T: Aggregate> Query for Total<T> {
+    type Value = Aggregated<T>;
+
+    const REVISES: bool = true;
+
+    fn compute(&self, view: &View<'_>) -> Aggregated<T> {
+        let mut aggregated = Aggregated { sum: T::Sum::default(), contributions: SharedMap::default() };
+        let kinds = T::kinds(view.engine());
+        for parent in self.0.parents() {
+            for object in T::WITH_PARENTS.then_some(parent).into_iter().chain(view.children(&kinds, parent)) {
+                self.set(&mut aggregated, object, Some(view.get(&T::part(object.clone()))));
+            }
+        }
+        aggregated
+    }
+
+    fn revise(&self, view: &View<'_>, old: &Aggregated<T>, changed: &Changes) -> Option<Aggregated<T>> {
+        let mut aggregated = Aggregated { sum: old.sum.clone(), contributions: old.contributions.clone() };
+        let edited = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
+        let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
+        let mut counts: BTreeMap<&ObjectKey, bool> = edited.collect();
+        counts.extend(changed.moved.iter().map(|object| (object, is_child(object))));
+        for (object, counts) in counts {
+            let part = T::part(object.clone());
+            if !counts {
+                view.forget(&part);
+            }
+            self.set(&mut aggregated, object, counts.then(|| view.get(&part)));
+        }
+        Some(aggregated)
+    }
+}

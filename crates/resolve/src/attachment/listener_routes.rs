@@ -1,0 +1,129 @@
+//! The routes attached to each listener.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
+
+use super::{AttachedRoute, AttachedRouteOf};
+use crate::aggregate::{Aggregate, Total};
+use crate::engine::Engine;
+use crate::memo::Query;
+use crate::routes::ServedRoute;
+use crate::view::View;
+
+/// The routes of a listener, by protocol and sorted by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AttachedRoutes {
+    pub(crate) http: SharedList<Route>,
+    pub(crate) grpc: SharedList<Route>,
+    l4: SharedMap<Origin, ServedRoute>,
+    /// Routes that are not accepted. They keep their matches and respond with an error.
+    invalid: SharedMap<Origin, ()>,
+}
+
+impl AttachedRoutes {
+    /// The L4 routes that `select` picks.
+    pub(crate) fn l4(&self, select: impl Fn(&ServedRoute) -> Option<&Arc<L4Route>>) -> Vec<Arc<L4Route>> {
+        self.l4.values().filter_map(select).cloned().collect()
+    }
+
+    fn len(&self) -> usize {
+        self.http.len() + self.grpc.len() + self.l4.len()
+    }
+
+    /// Inserts or replaces the route if `has` is true, and removes it otherwise.
+    fn set(&mut self, served: &ServedRoute, has: bool) {
+        let (list, route) = match served {
+            ServedRoute::Http(route) => (&mut self.http, route),
+            ServedRoute::Grpc(route) => (&mut self.grpc, route),
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
+                return self.l4.update(route.origin.clone(), |_| has.then(|| served.clone()));
+            }
+        };
+        list.set(list.search(|other| other.origin.cmp(&route.origin)), has.then(|| Arc::clone(route)));
+    }
+}
+
+/// The routes of a Gateway's or ListenerSet's own listeners, by listener name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct RoutesOf {
+    parent: ObjectKey,
+}
+
+impl Aggregate for RoutesOf {
+    type Part = AttachedRouteOf;
+    type Sum = BTreeMap<Arc<str>, AttachedRoutes>;
+
+    fn parents(&self) -> &[ObjectKey] {
+        std::slice::from_ref(&self.parent)
+    }
+
+    fn part(route: ObjectKey) -> AttachedRouteOf {
+        AttachedRouteOf { route }
+    }
+
+    fn object(part: &AttachedRouteOf) -> &ObjectKey {
+        &part.route
+    }
+
+    fn kinds(engine: &Engine) -> Vec<Kind> {
+        engine.capabilities.route_kinds.iter().copied().collect()
+    }
+
+    fn replace(&self, sum: &mut Self::Sum, old: Option<&AttachedRoute>, new: Option<&AttachedRoute>) {
+        let stays = |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+        for (attached_route, has) in [(old, false), (new, true)] {
+            let Some((attached_route, route)) =
+                attached_route.zip(attached_route.and_then(AttachedRoute::served))
+            else {
+                continue;
+            };
+            for name in attached_route.listeners(&self.parent).filter(|name| has || !stays(*name)) {
+                let attached = sum.entry(Arc::clone(name)).or_default();
+                attached.set(route, has);
+                let is_invalid = has && !attached_route.is_accepted();
+                if is_invalid || !attached.invalid.is_empty() {
+                    attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));
+                }
+            }
+        }
+        sum.retain(|_, attached| attached.len() > 0);
+    }
+}
+
+/// The routes of one listener, whether or not the listener itself is accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ListenerRoutes {
+    pub(crate) owner: ObjectKey,
+    pub(crate) name: Arc<str>,
+}
+
+impl Query for ListenerRoutes {
+    type Value = AttachedRoutes;
+
+    fn compute(&self, view: &View<'_>) -> AttachedRoutes {
+        view.get(&Total(RoutesOf { parent: self.owner.clone() }))
+            .sum
+            .get(&self.name)
+            .cloned()
+            .unwrap_or_default()
+    }
+}
+
+/// The number of accepted routes in [`ListenerRoutes`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RouteCount {
+    pub(crate) owner: ObjectKey,
+    pub(crate) name: Arc<str>,
+}
+
+impl Query for RouteCount {
+    type Value = usize;
+
+    fn compute(&self, view: &View<'_>) -> usize {
+        let routes = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
+        routes.len() - routes.invalid.len()
+    }
+}

@@ -1,0 +1,65 @@
+//! A resolved route together with its attachments.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+
+use super::{Attachment, Attachments};
+use crate::memo::Query;
+use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
+use crate::view::View;
+
+/// The input of both the route's status and its listeners' route lists.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct AttachedRouteOf {
+    pub(crate) route: ObjectKey,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct AttachedRoute {
+    pub(crate) resolved_route: Arc<Option<ResolvedRoute>>,
+    pub(crate) attachments: Vec<Attachment>,
+}
+
+impl Query for AttachedRouteOf {
+    type Value = AttachedRoute;
+
+    fn compute(&self, view: &View<'_>) -> AttachedRoute {
+        AttachedRoute {
+            resolved_route: view.get(&ResolvedRouteOf { route: self.route.clone() }),
+            // Computed inline: only policies query attachments separately, and a memo node would cost memory for
+            // every route.
+            attachments: Attachments { route: self.route.clone() }.compute(view),
+        }
+    }
+}
+
+impl AttachedRoute {
+    /// Whether the route counts in `attachedRoutes`.
+    pub(super) fn is_accepted(&self) -> bool {
+        self.resolved_route.as_ref().as_ref().is_some_and(ResolvedRoute::is_accepted)
+    }
+
+    /// The route, if it is attached to any listener. An invalid route keeps its matches, so that its requests do
+    /// not fall through to a broader route.
+    pub(crate) fn served(&self) -> Option<&ServedRoute> {
+        let resolved_route = self.resolved_route.as_ref().as_ref()?;
+        if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = &resolved_route.route
+            && route.rules.is_empty()
+            && !resolved_route.is_accepted()
+        {
+            return None;
+        }
+        self.attachments
+            .iter()
+            .any(|attachment| attachment.listeners.is_ok())
+            .then_some(&resolved_route.route)
+    }
+
+    /// The listeners of `parent` that serve the route. May contain duplicates.
+    pub(super) fn listeners(&self, parent: &ObjectKey) -> impl Iterator<Item = &Arc<str>> {
+        let attachments = self.served().map_or(&[][..], |_| &self.attachments);
+        let here = attachments.iter().filter(move |attachment| attachment.parent == *parent);
+        here.flat_map(|attachment| attachment.listeners.iter().flatten())
+    }
+}

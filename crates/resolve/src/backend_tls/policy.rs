@@ -1,0 +1,180 @@
+//! Resolves the TLS settings of a BackendTLSPolicy.
+
+use std::sync::Arc;
+
+use portcullis_api::backend_tls_policy::{
+    BackendTlsPolicySpec, BackendTlsValidation, SubjectAltName, SubjectAltNameType, WellKnownCaCertificates,
+};
+use portcullis_api::references::LocalObjectRef;
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{
+    CaBundle, CaSet, HostPattern, Hostname, SubjectName, Trust, UpstreamName, UpstreamTls,
+};
+
+use crate::ca_bundles::{self, CaBundleOf};
+use crate::causes::{
+    Cause, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN, POLICY_CA_KIND, POLICY_CA_REF, POLICY_INVALID,
+    POLICY_NO_CA,
+};
+use crate::finding::Finding;
+use crate::memo::Query;
+use crate::origin::origin;
+use crate::tls_options;
+use crate::view::View;
+
+/// The TLS settings of a BackendTLSPolicy, independent of its targets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct PolicyTlsOf {
+    pub(super) policy: ObjectKey,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct PolicyTls {
+    /// `None` if the policy cannot be enforced.
+    pub(super) tls: Option<Arc<UpstreamTls>>,
+    /// Why it cannot be enforced.
+    pub(super) errors: Vec<Finding>,
+    /// References that do not resolve.
+    pub(super) unresolved: Vec<Finding>,
+    /// Warnings and informational findings.
+    pub(super) notes: Vec<Finding>,
+}
+
+impl Query for PolicyTlsOf {
+    type Value = PolicyTls;
+
+    fn compute(&self, view: &View<'_>) -> PolicyTls {
+        let Some(policy) = view.backend_tls_policy(&self.policy) else { return PolicyTls::default() };
+        let mut reader = Reader { view, policy: &self.policy, resolved: PolicyTls::default() };
+        let tls = reader.read(&policy.spec);
+        let mut resolved = reader.resolved;
+        resolved.tls = tls.filter(|_| resolved.errors.is_empty()).map(Arc::new);
+        resolved
+    }
+}
+
+struct Reader<'a> {
+    view: &'a View<'a>,
+    policy: &'a ObjectKey,
+    resolved: PolicyTls,
+}
+
+impl Reader<'_> {
+    fn read(&mut self, spec: &BackendTlsPolicySpec) -> Option<UpstreamTls> {
+        let path = FieldPath::of("spec").field("validation");
+        let validation = &spec.validation;
+        let trust = self.trust(validation, &path);
+        let names = self.names(&validation.subject_alt_names, &path.field("subjectAltNames"));
+        let options = self.options(spec);
+        let hostname = Hostname::new(validation.hostname.as_str());
+        let origin = origin(self.policy);
+        Some(UpstreamTls {
+            origin,
+            server_name: UpstreamName::Given(hostname?),
+            names,
+            trust: trust?,
+            options: options?,
+            inherits: tls_options::of_backend::inherited(&spec.options),
+            alpn: None,
+            identity: None,
+        })
+    }
+
+    fn reject(&mut self, path: FieldPath, message: String) {
+        self.resolved.errors.push(Finding::new(&POLICY_INVALID, path, message));
+    }
+
+    fn trust(&mut self, validation: &BackendTlsValidation, path: &FieldPath) -> Option<Trust> {
+        match &validation.well_known_ca_certificates {
+            Some(WellKnownCaCertificates::System) => return Some(Trust::System),
+            Some(other) => {
+                let path = path.field("wellKnownCACertificates");
+                self.reject(path, format!("wellKnownCACertificates {other} is not supported"));
+                return None;
+            }
+            None => {}
+        }
+        let path = path.field("caCertificateRefs");
+        let (trust, unresolved) =
+            load_ca_refs(self.view, self.policy, &validation.ca_certificate_refs, &path);
+        self.resolved.unresolved.extend(unresolved);
+        if trust.is_none() {
+            self.resolved.errors.push(Finding::plain(&POLICY_NO_CA, path));
+        }
+        trust
+    }
+
+    fn names(&mut self, names: &[SubjectAltName], path: &FieldPath) -> Vec<SubjectName> {
+        let mut read = Vec::with_capacity(names.len());
+        for (index, name) in names.iter().enumerate() {
+            match (&name.name_type, &name.hostname, &name.uri) {
+                (SubjectAltNameType::Hostname, Some(hostname), _) => {
+                    read.push(SubjectName::Dns(HostPattern::parse(hostname.as_str())));
+                }
+                (SubjectAltNameType::Uri, _, Some(uri)) => read.push(SubjectName::Uri(uri.shared())),
+                (name_type, ..) => {
+                    let message = format!("subjectAltName type {name_type} is not supported");
+                    self.reject(path.index(index), message);
+                }
+            }
+        }
+        read
+    }
+
+    fn options(&mut self, spec: &BackendTlsPolicySpec) -> Option<portcullis_model::TlsOptions> {
+        let path = FieldPath::of("spec").field("options");
+        let notes = &mut self.resolved.notes;
+        match tls_options::parse_for_backends(&spec.options, &self.view.engine().capabilities) {
+            Ok(options) => {
+                for key in &options.foreign {
+                    let message =
+                        format!("the option {key} belongs to another implementation and is ignored");
+                    notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));
+                }
+                for dropped in &options.dropped {
+                    let message = format!("ignored, because the engine does not support it: {dropped}");
+                    notes.push(Finding::new(&LISTENER_OPTION_DROPPED, path.clone(), message));
+                }
+                Some(options.options)
+            }
+            Err(errors) => {
+                for error in errors {
+                    self.reject(path.key(&error.key), format!("option {error}"));
+                }
+                None
+            }
+        }
+    }
+}
+
+/// Loads the referenced CA certificates. Returns them, if any could be loaded, and the references that do not
+/// resolve.
+pub(super) fn load_ca_refs(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    references: &[LocalObjectRef],
+    path: &FieldPath,
+) -> (Option<Trust>, Vec<Finding>) {
+    let mut bundles = Vec::new();
+    let mut unresolved = Vec::new();
+    for (index, reference) in references.iter().enumerate() {
+        match bundle(view, owner, reference) {
+            Ok(bundle) => bundles.push(bundle),
+            Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
+        }
+    }
+    (CaSet::new(bundles).map(|set| Trust::Given(Arc::new(set))), unresolved)
+}
+
+fn bundle(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    reference: &LocalObjectRef,
+) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
+    let (kind, name) = (reference.kind.as_str(), reference.name.shared());
+    let known = ca_bundles::kind_of(view, reference.group.as_str(), kind).ok_or_else(|| {
+        (&POLICY_CA_KIND, format!("{kind} {name} is not a kind that can hold CA certificates"))
+    })?;
+    let object = ObjectKey::new(known, &owner.namespace, name);
+    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&POLICY_CA_REF, why))
+}

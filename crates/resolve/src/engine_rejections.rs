@@ -1,0 +1,24 @@
+//! Reports configuration that an engine rejected on the object that it came from.
+
+use portcullis_api::{FieldPath, ObjectKey};
+
+use crate::causes::ENGINE_REFUSED;
+use crate::finding::{Conditions, Finding, condition, messages};
+use crate::view::View;
+
+/// A finding for each of the engine's error messages about an object.
+///
+/// Source: `docs/reference/semantics.md`, on what an Envoy refuses: the object it came from says so.
+pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
+    let path = FieldPath::of("spec");
+    let message = view.engine_refused(object).iter();
+    let one_line = |message: &str| message.split_whitespace().collect::<Vec<_>>().join(" ");
+    message.map(|message| Finding::new(&ENGINE_REFUSED, path.clone(), one_line(message))).collect()
+}
+
+/// Adds the condition, which is written only while True.
+pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
+    if !findings.is_empty() {
+        conditions.yes(condition::REFUSED, ENGINE_REFUSED.reason, messages(findings));
+    }
+}

@@ -1,0 +1,71 @@
+//! The proxy options of an EnvoyProxy: filter order, metrics, tracing and request IDs.
+
+use std::sync::Arc;
+
+use portcullis_api::ObjectKey;
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::telemetry::RequestIdTracing;
+use portcullis_model::{RequestIdUse, Statistics, Tuning};
+
+use super::effect::FieldEffect;
+use super::process::ProcessConfig;
+use super::settings::ProxyConfig;
+use super::{filter_order, metric_sinks, metrics, tracing};
+use crate::engine::Capabilities;
+use crate::finding::Finding;
+use crate::view::View;
+
+/// The options for the proxies that serve a Gateway. If those proxies serve other Gateways too, all must have the
+/// same settings, because listeners share filters and metrics.
+pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<Tuning> {
+    let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
+        Some(FieldEffect::Takes) => true,
+        Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
+        _ => false,
+    };
+    let (spec, mut tuning) = (&config.spec, Tuning::default());
+    // Each field checked here represents the group of fields that have the same effect.
+    if takes_effect("filterOrder") {
+        tuning.filter_order = filter_order::of(spec);
+    }
+    if takes_effect("telemetry.requestID") {
+        tuning.statistics = statistics(spec);
+        tuning.request_id = request_id(spec).unwrap_or_default();
+    }
+    if takes_effect("telemetry.metrics.sinks") {
+        tuning.exposition = metrics::exposition(spec);
+        tuning.metric_sinks = metric_sinks::of(view, config);
+        tuning.tracing = tracing::of(view, gateway, config);
+    }
+    Arc::new(tuning)
+}
+
+fn statistics(spec: &EnvoyProxySpec) -> Statistics {
+    let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
+    let Some(metrics) = metrics else { return Statistics::default() };
+    Statistics {
+        hosts: metrics.enable_virtual_host_stats == Some(true),
+        endpoints: metrics.enable_per_endpoint_stats == Some(true),
+        sizes: metrics.enable_request_response_sizes_stats == Some(true),
+        calls: metrics.enable_grpc_stats == Some(true),
+    }
+}
+
+/// Source: `RequestIDSettings.tracing` field documentation.
+fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
+    let written = spec.telemetry.as_ref()?.request_id.as_ref()?;
+    let (packs, samples) = match written.tracing.as_ref()? {
+        RequestIdTracing::PackAndSample => (true, true),
+        RequestIdTracing::Pack => (true, false),
+        RequestIdTracing::Sample => (false, true),
+        RequestIdTracing::Disable => (false, false),
+        RequestIdTracing::Other(_) => return None,
+    };
+    Some(RequestIdUse { packs, samples })
+}
+
+/// Reports invalid options, and those without effect.
+pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
+    let order = filter_order::finding(spec);
+    order.into_iter().chain(metrics::findings(spec, engine)).chain(tracing::findings(spec, engine)).collect()
+}

@@ -1,0 +1,73 @@
+use portcullis_api::Kind;
+use portcullis_model::Age;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::super::claim::Claim;
+use super::super::conflicts::AcceptedListeners;
+use super::*;
+use crate::age::CreationOrder;
+use crate::gateways::Relation;
+
+fn entries() -> impl Strategy<Value = Vec<Candidate>> {
+    use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};
+    let protocol = prop_oneof![3 => Just(Https), 1 => select(vec![Http, Tls, Tcp, Udp, Http3])];
+    let entry = (protocol, 0..12, prop::bool::weighted(0.2), any::<u32>());
+    let entry = entry.prop_map(|(protocol, host, rejected, name)| {
+        let hostname =
+            if protocol.has_hostname() { HostPattern::parse(&format!("h{host}")) } else { HostPattern::Any };
+        Candidate { name: name.to_string().into(), claim: Claim { port: 443, protocol, hostname }, rejected }
+    });
+    vec(entry, 1..3)
+}
+
+fn port_claim(number: usize, entries: Vec<Candidate>) -> Arc<PortClaim> {
+    let key = ObjectKey::new(Kind::ListenerSet, "default", format!("s{number}"));
+    let (creation_order, gateway) =
+        (CreationOrder { age: Age::UNKNOWN, key }, ObjectKey::new(Kind::Gateway, "default", "gw"));
+    Arc::new(PortClaim { rank: Arc::new(Rank { is_set: true, creation_order, gateway }), entries })
+}
+
+fn claimant(port_claim: &Arc<PortClaim>) -> Claimant {
+    Claimant {
+        owner: port_claim.rank.creation_order.key.clone(),
+        gateway: 0,
+        entries: port_claim.entries.clone(),
+    }
+}
+
+/// Copying all claims on each insertion would be quadratic. A copy would raise their reference counts.
+#[test]
+fn a_claim_to_a_hostname_does_not_copy_the_others() {
+    let claim = Claim { port: 443, protocol: Protocol::Https, hostname: HostPattern::parse("h") };
+    let entry = Candidate { name: "web".into(), claim, rejected: false };
+    let all: Vec<_> = (0..1000).map(|number| port_claim(number, vec![entry.clone()])).collect();
+    let holders = || all.iter().map(Arc::strong_count).sum::<usize>();
+    let mut port_claims = PortClaims::default();
+    all.iter().for_each(|port_claim| port_claims.count(port_claim, &entry, true));
+    let (before, mut next) = (holders(), port_claims.clone());
+    next.count(&port_claim(1000, vec![entry.clone()]), &entry, true);
+    assert_eq!(holders(), before);
+    assert_eq!((port_claims.contenders(&[]).len(), next.contenders(&[]).len()), (1000, 1001));
+}
+
+proptest! {
+    /// Also after a ListenerSet is removed.
+    #[test]
+    fn checking_contenders_equals_checking_all_sets(own in entries(), sets in vec(entries(), 1..8)) {
+        let own = [claimant(&port_claim(9, own))];
+        let all: Vec<_> = sets.into_iter().enumerate().map(|(number, entries)| port_claim(number, entries)).collect();
+        let mut port_claims = PortClaims::default();
+        for (port_claim, added) in all.iter().rev().map(|port_claim| (port_claim, true)).chain([(&all[0], false)]) {
+            port_claim.entries.iter().for_each(|entry| port_claims.count(port_claim, entry, added));
+        }
+        let losses = |sets: Vec<&Arc<PortClaim>>| {
+            let mut accepted = AcceptedListeners::new(&|_, _| Relation::Merged);
+            accepted.evaluate(&own);
+            let losses = accepted.evaluate(&sets.into_iter().map(claimant).collect::<Vec<_>>());
+            losses.into_iter().map(|(_, name, loss)| (name, loss)).collect::<Vec<_>>()
+        };
+        prop_assert_eq!(losses(port_claims.contenders(&own)), losses(all[1..].iter().collect()));
+    }
+}

@@ -1,0 +1,147 @@
+//! The ancestors of a policy's targets, and its `status.ancestors`.
+//!
+//! Source: `PolicyAncestorStatus` field documentation.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::names::{Group, KindName, Namespace, ObjectName, SectionName};
+use portcullis_api::references::ParentRef;
+use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAncestorStatus, PolicyStatus};
+use portcullis_api::{Kind, ObjectKey};
+
+use super::Target;
+use crate::attachment::{AttachPoints, Attachments};
+use crate::gateway_classes::Class;
+use crate::gateways::ManagedGateway;
+use crate::listener_sets::{SetAttachment, SetAttachmentOf};
+use crate::listeners::parent_of;
+use crate::memo::Query;
+use crate::routes::CommonRouteSpec;
+use crate::view::View;
+
+/// A managed object under which a policy reports its status.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ancestor {
+    reference: ParentRef,
+    controller: ControllerName,
+    pub(super) object: ObjectKey,
+}
+
+impl Ancestor {
+    fn new(
+        object: &ObjectKey,
+        section_name: Option<SectionName>,
+        controller: &ControllerName,
+    ) -> Option<Ancestor> {
+        let reference = ParentRef { section_name, ..reference(object)? };
+        Some(Ancestor { reference, controller: controller.clone(), object: object.clone() })
+    }
+}
+
+/// The managed ancestors of a target: the Gateways that use a backend, the parents of a route (each with its
+/// parentRef's section), or else the target itself.
+pub(super) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
+    match object.kind {
+        Kind::Service | Kind::Backend => {
+            let gateways = view.get(&GatewaysUsing { backend: object.clone() });
+            gateways
+                .iter()
+                .filter_map(|(gateway, controller)| Ancestor::new(gateway, None, controller))
+                .collect()
+        }
+        Kind::GatewayClass => {
+            let class = view.get(&Class { name: Arc::clone(&object.name) });
+            class.iter().filter_map(|class| Ancestor::new(object, None, &class.controller)).collect()
+        }
+        kind if kind.is_route() => route_parents(view, object),
+        _ => {
+            let section = section.clone().and_then(|section| SectionName::new(section).ok());
+            let parent = view.get(&AttachPoints { parent: object.clone() });
+            parent
+                .iter()
+                .filter_map(|parent| Ancestor::new(object, section.clone(), &parent.controller))
+                .collect()
+        }
+    }
+}
+
+fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
+    let Some(route) = CommonRouteSpec::read(view, key) else { return Vec::new() };
+    let attachments = view.get(&Attachments { route: key.clone() });
+    let parents = attachments.iter().filter_map(|attachment| {
+        let section = route.parent_refs.get(attachment.index)?.section_name.clone();
+        Ancestor::new(&attachment.parent, section, &attachment.controller)
+    });
+    parents.collect()
+}
+
+/// The number of entries that other controllers leave free in a policy's status.
+pub(super) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
+    let foreign = view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
+    MAX_ANCESTORS.saturating_sub(foreign.count())
+}
+
+/// A status with the same conditions for each ancestor.
+pub(super) fn status<'a>(
+    ancestors: impl IntoIterator<Item = &'a Ancestor>,
+    conditions: &[Condition],
+) -> PolicyStatus {
+    let entry = |ancestor: &Ancestor| PolicyAncestorStatus {
+        ancestor_ref: ancestor.reference.clone(),
+        controller_name: ancestor.controller.clone(),
+        conditions: conditions.to_vec(),
+    };
+    PolicyStatus { ancestors: ancestors.into_iter().map(entry).collect() }
+}
+
+/// The `ancestorRef` that names a Gateway API object.
+pub(crate) fn reference(object: &ObjectKey) -> Option<ParentRef> {
+    Some(ParentRef {
+        group: Group::gateway_api(),
+        kind: KindName::new(object.kind.as_str()).ok()?,
+        namespace: Namespace::new(Arc::clone(&object.namespace)).ok(),
+        name: ObjectName::new(Arc::clone(&object.name)).ok()?,
+        section_name: None,
+        port: None,
+    })
+}
+
+/// The managed Gateways that use a backend, through a route or a listener filter.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct GatewaysUsing {
+    backend: ObjectKey,
+}
+
+impl Query for GatewaysUsing {
+    type Value = BTreeSet<(ObjectKey, ControllerName)>;
+
+    fn compute(&self, view: &View<'_>) -> BTreeSet<(ObjectKey, ControllerName)> {
+        let mut gateways = BTreeSet::new();
+        let kinds = &view.engine().capabilities.route_kinds;
+        for route in kinds.iter().flat_map(|kind| view.referring(*kind, &self.backend)) {
+            for attachment in view.get(&Attachments { route }).iter().filter(|found| found.listeners.is_ok())
+            {
+                if let Some(gateway) = parent_of(view, &attachment.parent) {
+                    gateways.insert((gateway, attachment.controller.clone()));
+                }
+            }
+        }
+        // Listeners refer to backends only through their filters.
+        let owners = [Kind::Gateway, Kind::ListenerSet];
+        for owner in owners.into_iter().flat_map(|kind| view.referring(kind, &self.backend)) {
+            let gateway = parent_of(view, &owner).filter(|_| is_attached(view, &owner));
+            let Some(gateway) = gateway else { continue };
+            if let Some(info) = view.get(&ManagedGateway { key: gateway.clone() }).as_ref() {
+                gateways.insert((gateway, info.class.controller.clone()));
+            }
+        }
+        gateways
+    }
+}
+
+/// Whether an object is a Gateway or an attached ListenerSet.
+fn is_attached(view: &View<'_>, owner: &ObjectKey) -> bool {
+    owner.kind == Kind::Gateway
+        || matches!(*view.get(&SetAttachmentOf { set: owner.clone() }), SetAttachment::Attached(_))
+}

@@ -1,0 +1,137 @@
+//! The listeners and rules that are blocked, because a security policy on them cannot be enforced.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::names::SectionName;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Failure, FailureReason, TlsVersion};
+
+use super::protection::{Protection, protecting_kinds};
+use super::targets::{PolicyAttachment, attachments, has_section};
+use crate::causes::POLICY_NOT_ENFORCED;
+use crate::finding::{Conditions, condition};
+use crate::listeners::{DeclaredListener, parent_of};
+use crate::memo::{Barrier, Query};
+use crate::view::View;
+
+/// An unenforced security policy on an object, or on one of its listeners or rules.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PolicyBlock {
+    /// Names the policy.
+    pub(crate) message: Arc<str>,
+    policy: Kind,
+    section: Option<Arc<str>>,
+    protection: Protection,
+}
+
+impl PolicyBlock {
+    fn new(policy: &ObjectKey, section: Option<Arc<str>>, protection: Protection) -> PolicyBlock {
+        let message = format!("{policy} cannot be enforced, so the traffic that it covers is blocked").into();
+        PolicyBlock { message, policy: policy.kind, section, protection }
+    }
+
+    /// Whether it blocks the listener or rule with this name.
+    pub(crate) fn covers(&self, name: Option<&SectionName>) -> bool {
+        self.section.is_none() || self.section.as_deref() == name.map(SectionName::as_str)
+    }
+
+    /// Whether TLS handshakes must fail, because the policy is about TLS.
+    pub(crate) fn fails_handshakes(&self) -> bool {
+        self.protection != Protection::Everything
+    }
+
+    /// The response to requests. Proxies of every release know this reason. With a new reason, an older one would keep
+    /// its previous, unprotected rule.
+    pub(crate) fn failure(&self) -> Failure {
+        Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::clone(&self.message) }
+    }
+
+    fn applies_to(&self, listener: &DeclaredListener) -> bool {
+        let min_version = listener.tls.as_ref().map(|tls| tls.options.min_version);
+        match self.protection {
+            Protection::MinTlsVersion => {
+                min_version.is_some_and(|min_version| min_version < TlsVersion::V1_3)
+            }
+            Protection::ClientCertificates => min_version.is_some(),
+            Protection::Everything => true,
+        }
+    }
+}
+
+/// The policies that block a listener. A policy on a whole Gateway covers its ListenerSets too; one on a listener does not.
+pub(crate) fn blocks_on_listener(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    listener: &DeclaredListener,
+) -> Vec<PolicyBlock> {
+    let mut blocks = blocks_on(view, owner);
+    blocks.retain(|block| block.covers(Some(&listener.name)));
+    if owner.kind == Kind::ListenerSet
+        && let Some(gateway) = parent_of(view, owner)
+    {
+        let inherited = blocks_on(view, &gateway).into_iter().filter(|block| block.covers(None));
+        // A ListenerSet's status must not name its Gateway's objects.
+        blocks.extend(inherited.map(|block| {
+            let message =
+                format!("a {} of the Gateway cannot be enforced, so its traffic is blocked", block.policy);
+            PolicyBlock { message: message.into(), ..block }
+        }));
+    }
+    blocks.retain(|block| block.applies_to(listener));
+    blocks
+}
+
+/// The policies that block an object, or some of its listeners or rules.
+pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock> {
+    match *view.get(&AnyProtectingKind) {
+        true => view.get(&BlocksOn { target: target.clone() }).to_vec(),
+        false => Vec::new(),
+    }
+}
+
+/// Whether any policy of a protecting kind exists. Without one, routes need no query of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct AnyProtectingKind;
+
+impl Query for AnyProtectingKind {
+    type Value = bool;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::ProtectingKinds)
+    }
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        protecting_kinds().any(|kind| view.has_any(kind))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct BlocksOn {
+    target: ObjectKey,
+}
+
+impl Query for BlocksOn {
+    type Value = Vec<PolicyBlock>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<PolicyBlock> {
+        let target = &self.target;
+        let Some(object) = view.object(target) else { return Vec::new() };
+        let block = |PolicyAttachment { policy, section, protection }| {
+            // A section that does not exist may be a typo, so the whole target is blocked.
+            let section = section.filter(|section| has_section(object, section));
+            Some(PolicyBlock::new(&policy, section, protection?))
+        };
+        let attached = protecting_kinds().flat_map(|kind| attachments(view, kind, target));
+        attached.filter_map(block).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+}
+
+/// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.
+pub(crate) fn report_blocks(conditions: &mut Conditions, blocks: &[PolicyBlock]) {
+    let messages: BTreeSet<&str> = blocks.iter().map(|block| &*block.message).collect();
+    if !messages.is_empty() {
+        let message = messages.into_iter().collect::<Vec<_>>().join("; ");
+        conditions.yes(condition::POLICY_NOT_APPLIED, POLICY_NOT_ENFORCED.reason, message);
+    }
+}

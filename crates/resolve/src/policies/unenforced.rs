@@ -1,0 +1,107 @@
+//! The status and diagnostics of Envoy Gateway's policies, which are not enforced yet.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::policy::PolicySpec;
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+
+use super::ancestors::{self, ancestors_of, capacity};
+use super::protection::Protection;
+use super::targets::{PolicyVersion, Target, all_targets, has_section, versions};
+use crate::causes::{POLICY_NO_EFFECT, POLICY_NO_TARGET, POLICY_NOT_ENFORCED};
+use crate::engine::Source;
+use crate::finding::{Conditions, Finding, condition};
+use crate::outcome::{Outcome, Status};
+use crate::rejected;
+use crate::view::View;
+
+/// The most targets that a message lists by name.
+const LISTED_TARGETS: usize = 5;
+
+/// The status and diagnostics of a policy, rejected or not. It gets none if all its targets belong to other controllers.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let versions: Vec<PolicyVersion<'_>> = versions(view, key).collect();
+    let targets = all_targets(view, key);
+    let (mut ancestors, mut managed, mut findings) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for target in &targets {
+        let of_target = ancestors_of(view, target);
+        if !of_target.is_empty() {
+            managed.push(target);
+        }
+        ancestors.extend(of_target);
+        findings.extend(missing(view, target));
+    }
+    let from_files = view.engine().source == Source::Files;
+    let Some(newest) =
+        versions.last().and_then(|version| version.spec).filter(|_| from_files || !managed.is_empty())
+    else {
+        return Outcome::default();
+    };
+    let protection = versions.iter().filter_map(|version| version.protection).max();
+    let effect = effect(key.kind, newest, protection, &managed);
+    let metadata = view.object(key).or_else(|| view.salvaged(key)).map(Object::metadata);
+    let mut conditions = Conditions::at(metadata.and_then(|metadata| metadata.generation).unwrap_or(1));
+    match view.refusal(key) {
+        Some(refusal) => {
+            let message = format!("{}; {}", rejected::message(&refusal.diagnostics), effect.message);
+            conditions.no(condition::ACCEPTED, "Invalid", message);
+        }
+        None => conditions.no(condition::ACCEPTED, effect.cause.reason, Arc::clone(&effect.message)),
+    }
+    findings.insert(0, effect);
+    // Targets are blocked whether or not their ancestor fits into the status.
+    let status = ancestors::status(ancestors.iter().take(capacity(view, key)), &conditions.finish());
+    Outcome::new(key, (!status.ancestors.is_empty()).then_some(Status::Policy(status)), &findings)
+}
+
+/// Explains what happens to the policy's targets.
+fn effect(kind: Kind, newest: &PolicySpec, protection: Option<Protection>, targets: &[&Target]) -> Finding {
+    let names = listed(targets);
+    let (field, consequence) = match protection {
+        None => {
+            let fields: Vec<&str> = newest.settings.keys().map(String::as_str).collect();
+            let fields = if fields.is_empty() { String::new() } else { format!(": {}", fields.join(", ")) };
+            let message = format!("{kind} is not supported yet, so this has no effect on {names}{fields}");
+            return Finding::new(&POLICY_NO_EFFECT, FieldPath::of("spec"), message);
+        }
+        Some(Protection::Everything) => ("spec", format!("all traffic of {names} is blocked")),
+        Some(Protection::ClientCertificates) => {
+            ("spec.tls", format!("the listeners of {names} that terminate TLS refuse all connections"))
+        }
+        Some(Protection::MinTlsVersion) => (
+            "spec.tls.minVersion",
+            format!("the listeners of {names} that allow TLS 1.2 refuse all connections"),
+        ),
+    };
+    let message = match targets.is_empty() {
+        true => format!("{kind} is not enforced yet: the traffic of anything it targets will be blocked"),
+        false => format!("{kind} is not enforced yet: {consequence}"),
+    };
+    Finding::new(&POLICY_NOT_ENFORCED, FieldPath::ROOT.fields(field), message)
+}
+
+fn listed(targets: &[&Target]) -> String {
+    let name = |Target { object, section }: &&Target| match section {
+        Some(section) => format!("{object} section {section}"),
+        None => object.to_string(),
+    };
+    let mut names: Vec<String> = targets.iter().take(LISTED_TARGETS).map(name).collect();
+    match targets.len() {
+        0 => names.push("its targets".to_owned()),
+        count if count > LISTED_TARGETS => names.push(format!("and {} more", count - LISTED_TARGETS)),
+        _ => {}
+    }
+    names.join(", ")
+}
+
+fn missing(view: &View<'_>, Target { object: key, section }: &Target) -> Option<Finding> {
+    let message = match (view.object(key), section) {
+        (None, _) => format!("the target {key} does not exist"),
+        (Some(object), Some(section)) if !has_section(object, section) => {
+            format!("{key} has no section {section}, so the policy applies to all of it")
+        }
+        (Some(_), _) => return None,
+    };
+    Some(Finding::new(&POLICY_NO_TARGET, FieldPath::of("spec").field("targetRefs"), message))
+}

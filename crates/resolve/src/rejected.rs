@@ -1,0 +1,118 @@
+//! The status of objects that admission rejected. Nothing is served from them, and the traffic that they cover is
+//! blocked.
+
+use portcullis_api::gateway::GatewayStatus;
+use portcullis_api::gateway_class::GatewayClassStatus;
+use portcullis_api::listener_set::ListenerSetStatus;
+use portcullis_api::references::ParentRef;
+use portcullis_api::status::{Condition, ControllerName, RouteParentStatus, RouteStatus};
+use portcullis_api::{Diagnostic, Kind, ObjectKey};
+use portcullis_store::Refusal;
+use serde_json::Value;
+
+use crate::attachment::{AttachPoints, parent_key};
+use crate::engine::Source;
+use crate::finding::{Conditions, condition};
+use crate::gateway_classes::Class;
+use crate::gateways::ManagedGateway;
+use crate::outcome::{Outcome, Status};
+use crate::view::View;
+use crate::{envoy_proxy, policies};
+
+/// The status and diagnostics of a rejected object, if enough of it can be read to tell that we manage it.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let Some(refusal) = view.refusal(key) else { return Outcome::default() };
+    // The file source reports these errors itself, with line numbers.
+    let from_files = view.engine().source == Source::Files;
+    let diagnostics = if from_files { &[][..] } else { &refusal.diagnostics };
+    if key.kind.is_envoy_gateway_policy() {
+        return Outcome { diagnostics: diagnostics.into(), ..policies::outcome(view, key) };
+    }
+    let status = match key.kind {
+        kind if from_files && !kind.is_policy() => None,
+        Kind::GatewayClass => gateway_class(view, refusal),
+        Kind::Gateway => gateway(view, refusal),
+        Kind::ListenerSet => listener_set(view, key, refusal),
+        Kind::BackendTlsPolicy => {
+            let conditions = rejection_conditions(refusal, &[(condition::ACCEPTED, "Invalid")]);
+            let status = policies::enforced_status(view, key, &conditions);
+            (!status.ancestors.is_empty()).then_some(Status::Policy(status))
+        }
+        Kind::EnvoyProxy => {
+            let conditions = rejection_conditions(refusal, &[(condition::ACCEPTED, "InvalidParameters")]);
+            let status = envoy_proxy::rejected_status(view, key, &conditions);
+            (!status.ancestors.is_empty()).then_some(Status::EnvoyProxy(status))
+        }
+        kind if kind.is_route() => route(view, key, refusal),
+        _ => None,
+    };
+    Outcome { status: status.map(std::sync::Arc::new), diagnostics: diagnostics.into() }
+}
+
+fn gateway_class(view: &View<'_>, refusal: &Refusal) -> Option<Status> {
+    let controller = refusal.written.pointer("/spec/controllerName")?.as_str()?;
+    view.engine().owns(controller).then(|| {
+        Status::GatewayClass(GatewayClassStatus {
+            conditions: rejection_conditions(refusal, &[(condition::ACCEPTED, "Unsupported")]),
+            ..GatewayClassStatus::default()
+        })
+    })
+}
+
+fn gateway(view: &View<'_>, refusal: &Refusal) -> Option<Status> {
+    let class = refusal.written.pointer("/spec/gatewayClassName")?.as_str()?;
+    view.get(&Class { name: class.into() }).as_ref().as_ref()?;
+    let conditions = rejection_conditions(
+        refusal,
+        &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")],
+    );
+    Some(Status::Gateway(GatewayStatus { conditions, ..GatewayStatus::default() }))
+}
+
+fn listener_set(view: &View<'_>, key: &ObjectKey, refusal: &Refusal) -> Option<Status> {
+    let parent = serde_json::from_value(refusal.written.pointer("/spec/parentRef")?.clone()).ok()?;
+    let gateway = parent_key(&parent, key)?;
+    view.get(&ManagedGateway { key: gateway }).as_ref().as_ref()?;
+    let conditions = rejection_conditions(
+        refusal,
+        &[(condition::ACCEPTED, "Invalid"), (condition::PROGRAMMED, "Invalid")],
+    );
+    Some(Status::ListenerSet(ListenerSetStatus { conditions, ..ListenerSetStatus::default() }))
+}
+
+/// A status entry for each readable parentRef whose parent we manage.
+fn route(view: &View<'_>, key: &ObjectKey, refusal: &Refusal) -> Option<Status> {
+    let written = refusal.written.pointer("/spec/parentRefs")?.as_array()?;
+    let references =
+        written.iter().filter_map(|parent| serde_json::from_value::<ParentRef>(parent.clone()).ok());
+    let parents = references.filter_map(|parent_ref| {
+        let controller_name = controller(view, parent_key(&parent_ref, key)?)?;
+        let conditions = rejection_conditions(refusal, &[(condition::ACCEPTED, "UnsupportedValue")]);
+        Some(RouteParentStatus { parent_ref, controller_name, conditions })
+    });
+    Some(Status::Route(RouteStatus { parents: parents.collect() }))
+}
+
+fn controller(view: &View<'_>, parent: ObjectKey) -> Option<ControllerName> {
+    view.get(&AttachPoints { parent }).as_ref().as_ref().map(|parent| parent.controller.clone())
+}
+
+fn rejection_conditions(refusal: &Refusal, types: &[(&'static str, &str)]) -> Vec<Condition> {
+    let generation = refusal.written.pointer("/metadata/generation").and_then(Value::as_i64);
+    let mut conditions = Conditions::at(generation.unwrap_or(1));
+    for (condition_type, reason) in types {
+        conditions.no(condition_type, reason, message(&refusal.diagnostics));
+    }
+    conditions.finish()
+}
+
+/// Joins the admission errors, each with its field path.
+pub(crate) fn message(diagnostics: &[Diagnostic]) -> String {
+    let text = |error: &Diagnostic| match error.path.is_root() {
+        true => error.message.clone(),
+        false => format!("{}: {}", error.path, error.message),
+    };
+    let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error());
+    let errors: Vec<String> = errors.map(text).collect();
+    format!("the object is invalid: {}", errors.join("; "))
+}

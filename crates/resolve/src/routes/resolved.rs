@@ -1,0 +1,174 @@
+//! Resolves a route of any kind, independently of where it attaches.
+
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::{Cluster, ClusterKey, L4Route, Origin, Route};
+
+use super::Blocked;
+use crate::attachment::AttachedRouteOf;
+use crate::backends::ClusterOf;
+use crate::causes::Cause;
+use crate::finding::{Finding, messages};
+use crate::memo::Query;
+use crate::view::View;
+use crate::{grpc_routes, http_routes, l4_routes};
+
+/// Resolves a route. `None` if it does not exist or the engine does not support its kind.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ResolvedRouteOf {
+    pub(crate) route: ObjectKey,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ResolvedRoute {
+    pub(crate) route: ServedRoute,
+    /// What blocks its traffic, if anything.
+    pub(crate) blocked: Option<Box<Blocked>>,
+    /// Why the route is not accepted: all of its rules are invalid. They keep their matches and respond with 500.
+    pub(crate) rejection: Option<RouteRejection>,
+    /// Describes the invalid rules, if other rules are valid.
+    pub(crate) dropped: Option<Arc<str>>,
+    /// References that do not resolve, the most severe first.
+    pub(crate) unresolved: Vec<Finding>,
+    /// All findings, including the above.
+    pub(crate) findings: Vec<Finding>,
+}
+
+pub(crate) type RouteRejection = (&'static Cause, Arc<str>);
+
+/// A route in the model, by the traffic that it carries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ServedRoute {
+    /// HTTP requests.
+    Http(Arc<Route>),
+    /// gRPC calls.
+    Grpc(Arc<Route>),
+    /// TLS connections. There are two forms, because backend TLS applies only if TLS is terminated.
+    Tls { terminated: Arc<L4Route>, passed_through: Arc<L4Route> },
+    /// Connections or datagrams.
+    L4(Arc<L4Route>),
+}
+
+impl ResolvedRoute {
+    /// An accepted route without invalid rules.
+    pub(crate) fn plain(
+        route: ServedRoute,
+        unresolved: Vec<Finding>,
+        findings: Vec<Finding>,
+    ) -> ResolvedRoute {
+        ResolvedRoute { route, blocked: None, rejection: None, dropped: None, unresolved, findings }
+    }
+
+    /// Whether it counts in `attachedRoutes`.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.rejection.is_none() && self.blocked.as_ref().is_none_or(|blocked| blocked.rejection.is_none())
+    }
+}
+
+impl ServedRoute {
+    /// The route object.
+    pub(crate) fn origin(&self) -> &Origin {
+        match self {
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.origin,
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => &route.origin,
+        }
+    }
+
+    /// The route, if it carries connections or datagrams.
+    pub(crate) fn l4(&self) -> Option<&Arc<L4Route>> {
+        match self {
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => Some(route),
+            ServedRoute::Http(_) | ServedRoute::Grpc(_) => None,
+        }
+    }
+
+    /// The route, if it carries passed-through TLS connections.
+    pub(crate) fn passed_through(&self) -> Option<&Arc<L4Route>> {
+        match self {
+            ServedRoute::Tls { passed_through, .. } => Some(passed_through),
+            ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) => None,
+        }
+    }
+
+    fn clusters(&self) -> Vec<ClusterKey> {
+        match self {
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
+            ServedRoute::L4(route) => route.clusters().cloned().collect(),
+            ServedRoute::Tls { terminated, passed_through } => {
+                terminated.clusters().chain(passed_through.clusters()).cloned().collect()
+            }
+        }
+    }
+}
+
+impl Query for ResolvedRouteOf {
+    type Value = Option<ResolvedRoute>;
+
+    fn compute(&self, view: &View<'_>) -> Option<ResolvedRoute> {
+        if !view.engine().capabilities.route_kinds.contains(&self.route.kind) {
+            return None;
+        }
+        let read = match self.route.kind {
+            Kind::HttpRoute => http_routes::read,
+            Kind::GrpcRoute => grpc_routes::read,
+            Kind::TlsRoute | Kind::TcpRoute | Kind::UdpRoute => l4_routes::read,
+            _ => return None,
+        };
+        let blocked = Blocked::of(view, &self.route);
+        let mut resolved_route = read(view, &self.route, blocked.as_deref())?;
+        resolved_route.blocked = blocked;
+        resolved_route.unresolved.sort_by_key(|finding| rank(finding.cause.reason));
+        Some(resolved_route)
+    }
+
+    /// Engines compare pointers to detect that a route or rule is unchanged.
+    fn reuse(new: &mut Option<ResolvedRoute>, old: &Option<ResolvedRoute>) {
+        use ServedRoute::{Grpc, Http};
+        let (Some(new), Some(old)) = (new, old) else { return };
+        if new.route == old.route {
+            return new.route.clone_from(&old.route);
+        }
+        let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (&mut new.route, &old.route) else { return };
+        for rule in &mut Arc::make_mut(new).rules {
+            if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
+                *rule = Arc::clone(same);
+            }
+        }
+    }
+}
+
+/// Given the errors of each rule: rejects the route if all rules are invalid, or else lists the dropped ones.
+///
+/// Source: `RouteConditionPartiallyInvalid`, whose message must begin with "Dropped Rule".
+pub(crate) fn summarize_rule_errors(rules: &[&[Finding]]) -> (Option<RouteRejection>, Option<Arc<str>>) {
+    let invalid: Vec<(usize, &Finding)> = rules
+        .iter()
+        .enumerate()
+        .flat_map(|(index, invalid)| invalid.iter().map(move |finding| (index, finding)))
+        .collect();
+    let Some((_, first)) = invalid.first() else { return (None, None) };
+    if rules.iter().all(|invalid| !invalid.is_empty()) {
+        return (Some((first.cause, messages(invalid.iter().map(|(_, finding)| *finding)).into())), None);
+    }
+    let texts: Vec<String> =
+        invalid.iter().map(|(index, finding)| format!("Dropped Rule {index}: {}", finding.message)).collect();
+    (None, Some(texts.join("; ").into()))
+}
+
+/// The precedence of reasons when several references do not resolve.
+fn rank(reason: &str) -> usize {
+    const ORDER: [&str; 5] =
+        ["BackendNotFound", "InvalidKind", "RefNotPermitted", "UnsupportedProtocol", "UnsupportedValue"];
+    ORDER.iter().position(|other| *other == reason).unwrap_or(ORDER.len())
+}
+
+/// The clusters that a route uses, if it is attached to any listener.
+pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
+    let attached_route = view.get(&AttachedRouteOf { route: route.clone() });
+    let Some(served) = attached_route.served() else { return Box::default() };
+    let mut clusters = served.clusters();
+    clusters.sort();
+    clusters.dedup();
+    clusters.iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key: key.clone() }))).collect()
+}
