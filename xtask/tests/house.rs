@@ -18,10 +18,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
     ("portcullis-resolve", &["portcullis-api", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
+    ("portcullis-telemetry", &["portcullis-model", "portcullis-http1"]),
     ("portcullis-filters", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
     (
         "portcullis-proxy",
-        &["portcullis-filters", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+        &[
+            "portcullis-filters",
+            "portcullis-model",
+            "portcullis-routing",
+            "portcullis-http1",
+            "portcullis-telemetry",
+        ],
     ),
     ("portcullis-ads", &["portcullis-model"]),
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),

@@ -60,9 +60,14 @@ pub fn call<'m>(
 /// The body of a unary call, uncompressed.
 #[must_use]
 pub fn framed(message: &impl prost::Message) -> Bytes {
-    let message = message.encode_to_vec();
+    frame(&message.encode_to_vec())
+}
+
+/// Like [`framed`], for a message that is already encoded.
+#[must_use]
+pub fn frame(message: &[u8]) -> Bytes {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
-    [&[0][..], &length, &message].concat().into()
+    [&[0][..], &length, message].concat().into()
 }
 
 /// The response message of a unary call. `None` if the call failed.

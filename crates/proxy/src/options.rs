@@ -1,11 +1,11 @@
 //! What a proxy is started with.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use ipnet::IpNet;
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
+use portcullis_telemetry::AccessLogOptions;
 
 use crate::clock::Clock;
 use crate::limits::Limits;
@@ -39,24 +39,6 @@ pub struct ProxyOptions {
     pub locality: Locality,
     /// The time by which endpoints are judged.
     pub clock: Clock,
-}
-
-/// Where and how requests are logged.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AccessLogOptions {
-    /// The form of a line.
-    pub format: AccessLogFormat,
-    /// A file that is appended to; none is standard output.
-    pub path: Option<PathBuf>,
-}
-
-/// The form of an access-log line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AccessLogFormat {
-    /// Words in a fixed order, for people.
-    Text,
-    /// An object a line, for machines.
-    Json,
 }
 
 /// How a proxy stops without failing requests.

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use portcullis_model::{BindAddress, Locality, Model};
+use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, OpenLogError};
 
 use crate::control::{Control, Controller};
 use crate::listen::bind::BindFailure;
@@ -16,7 +17,7 @@ use crate::listen::inherited::Inherited;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{Bequest, Estate};
 use crate::shared::{Phase, Shared};
-use crate::telemetry::{AccessLog, LogWriter, Logs, admin};
+use crate::telemetry::admin;
 
 /// How often the end of the last connection is looked for while draining.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -58,6 +59,15 @@ pub enum StartError {
     Thread(#[from] io::Error),
 }
 
+impl From<OpenLogError> for StartError {
+    fn from(error: OpenLogError) -> StartError {
+        match error {
+            OpenLogError::File(path, error) => StartError::AccessLog(path, error),
+            OpenLogError::Thread(error) => StartError::Thread(error),
+        }
+    }
+}
+
 impl Proxy {
     /// Starts the threads of a proxy; it serves nothing until [`ProxyHandle::apply`].
     ///
@@ -75,8 +85,8 @@ impl Proxy {
         let admin = options.admin.map(|address| admin::bind(address, &mut inherited)).transpose()?;
         let local = admin.as_ref().map(admin::AdminSocket::local);
         options.admin = local;
-        let logs = Logs::new(&options.limits);
-        let access_log = options.access_log.as_ref().map(|log| AccessLog::open(log, &logs)).transpose()?;
+        let logs = ConfiguredLogs::new(options.limits.access_log_bytes.0);
+        let access_log = options.access_log.as_ref().map(|log| BuiltinLog::open(log, &logs)).transpose()?;
         let shared = Arc::new(Shared::new(options, access_log, logs));
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
@@ -102,7 +112,7 @@ impl ProxyHandle {
     /// Counts a message of configuration that came from a controller: its bytes, the resources in it, and how many of these
     /// are refused.
     pub fn count_taken(&self, bytes: u64, resources: u64, refused: u64) {
-        self.shared.taken.add(bytes, resources, refused);
+        self.shared.xds.add(bytes, resources, refused);
     }
 
     /// Where the admin endpoint listens.
@@ -158,7 +168,7 @@ impl ProxyHandle {
     /// # Errors
     /// When it cannot be opened; the one that was open before is then still written to.
     pub fn reopen_access_log(&self) -> io::Result<bool> {
-        let own = self.shared.access_log.as_ref().map_or(Ok(false), AccessLog::reopen);
+        let own = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
         let configured = self.shared.logs.reopen();
         Ok(own? | configured?)
     }

@@ -4,24 +4,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
+use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
 use tokio::sync::watch;
 
 use crate::listen::balance::Balance;
 use crate::listen::scarcity::Scarcity;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
-use crate::telemetry::{AccessLog, Logs, Taken, WorkerMetrics};
 use crate::upstream::EndpointSets;
 
 /// What all threads of a proxy share.
 pub(crate) struct Shared {
     pub(crate) options: ProxyOptions,
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
-    pub(crate) access_log: Option<AccessLog>,
+    pub(crate) access_log: Option<BuiltinLog>,
     /// The logs that the configuration asks for.
-    pub(crate) logs: Logs,
+    pub(crate) logs: ConfiguredLogs,
     /// What came from a controller.
-    pub(crate) taken: Taken,
+    pub(crate) xds: XdsMetrics,
     pub(crate) balance: Balance,
     pub(crate) scarcity: Scarcity,
     /// What is known of endpoints.
@@ -49,7 +49,7 @@ pub(crate) enum Phase {
 }
 
 impl Shared {
-    pub(crate) fn new(options: ProxyOptions, access_log: Option<AccessLog>, logs: Logs) -> Shared {
+    pub(crate) fn new(options: ProxyOptions, access_log: Option<BuiltinLog>, logs: ConfiguredLogs) -> Shared {
         Shared {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
@@ -57,7 +57,7 @@ impl Shared {
             options,
             access_log,
             logs,
-            taken: Taken::default(),
+            xds: XdsMetrics::default(),
             scarcity: Scarcity::default(),
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),

@@ -1,31 +1,16 @@
-//! What operators see: counters, access logs, traces and the admin endpoint.
+//! The proxy's side of [`portcullis_telemetry`]: records of requests in progress, OTLP export and the admin endpoint.
 
-mod access_log;
 pub(crate) mod admin;
 mod clock;
 pub(crate) mod endpoints;
-mod exposition;
-mod families;
-mod logs;
+mod export;
 mod metrics;
-mod otlp;
 mod record;
-mod request_id;
 mod session;
-mod session_lines;
-mod sinks;
-mod taken;
-mod trace;
-mod writer;
 
-pub(crate) use access_log::AccessLog;
 pub(crate) use clock::http_date;
-pub(crate) use logs::{Logs, PortLogs, Seen};
-pub(crate) use metrics::WorkerMetrics;
-pub(crate) use otlp::{Outbox, export};
-pub(crate) use record::{Record, Summary};
-pub(crate) use request_id::RequestId;
-pub(crate) use session::{Session, SessionRecord};
-pub(crate) use sinks::Sinks;
-pub(crate) use taken::Taken;
-pub use writer::{Destination, LogWriter};
+use export::with_exporter;
+pub(crate) use export::{ExportChannel, PortLogs, Sinks, export};
+pub(crate) use portcullis_telemetry::{L4Protocol, RequestId, RequestSummary as Summary};
+pub(crate) use record::{Record, Seen};
+pub(crate) use session::SessionRecord;

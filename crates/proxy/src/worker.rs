@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use portcullis_model::BindAddress;
+use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::net::TcpListener;
 use tokio::runtime::LocalOptions;
 use tokio::sync::{Notify, mpsc, watch};
@@ -21,7 +22,7 @@ use crate::listen::{OpenPort, accept};
 use crate::quic;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, Shared};
-use crate::telemetry::{Outbox, WorkerMetrics, export};
+use crate::telemetry::{ExportChannel, export};
 use crate::timer::{Timer, Wheel};
 use crate::tunnel::Splicer;
 use crate::upstream::{Cluster, Forbidden, Pools};
@@ -44,7 +45,7 @@ pub(crate) struct Worker {
     /// Copies of requests on their way.
     pub(crate) mirrored: Rc<Places>,
     /// Telemetry on its way to collectors.
-    pub(crate) outbox: Outbox,
+    pub(crate) exports: ExportQueue<ExportChannel>,
     /// Told of every new configuration.
     pub(crate) refreshed: Notify,
     view: View,
@@ -121,7 +122,7 @@ async fn run(index: usize, shared: Arc<Shared>, commands: mpsc::UnboundedReceive
     tokio::task::spawn_local(sweep(Rc::clone(&worker)));
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     obey(Rc::clone(&worker), commands).await;
-    worker.outbox.close();
+    worker.exports.close();
     let _ = exporting.await; // it ends by itself and has nothing to say
 }
 
@@ -228,7 +229,7 @@ impl Worker {
             copies,
             pools: Pools::new(&shared.options.limits, forbidden, &shared.options.clock),
             splicer: Splicer::default(),
-            outbox: Outbox::default(),
+            exports: ExportQueue::default(),
             refreshed: Notify::new(),
             view: View::default(),
             wheel: Wheel::new(),

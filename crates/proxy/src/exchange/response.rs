@@ -169,7 +169,8 @@ pub(super) async fn send_local<D: Downstream>(
         match filters.take_response().filter(|_| !down.begun()) {
             Some(replacement) => local = replacement,
             None => {
-                return sent.unwrap_or(Err(ProxyError::downstream(Stage::RelayAnswer, Reason::ClientTimeout)));
+                return sent
+                    .unwrap_or(Err(ProxyError::downstream(Stage::RelayAnswer, Reason::ClientTimeout)));
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::buffers::InBuf;
 use crate::connection::Connection;
 use crate::reason::Reason;
 use crate::stream::Stream;
-use crate::telemetry::{Session, SessionRecord};
+use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::tunnel::{self, End};
 use crate::upstream::UpstreamStream;
 
@@ -19,7 +19,7 @@ pub(crate) async fn serve(
     listener: Arc<L4Listener>,
 ) {
     let client = connection.client.address;
-    let mut record = SessionRecord::new(Session::Tcp, client, Arc::clone(&listener.listener));
+    let mut record = SessionRecord::new(L4Protocol::Tcp, client, Arc::clone(&listener.listener));
     let worker = &connection.worker;
     record.reason = match choice::backend(&listener, None, worker, &mut record) {
         Ok(cluster) => {

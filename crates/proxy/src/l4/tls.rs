@@ -14,7 +14,7 @@ use crate::buffers::InBuf;
 use crate::connection::Connection;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
-use crate::telemetry::{Session, SessionRecord};
+use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::within;
 use crate::tls;
 use crate::view::Version;
@@ -58,7 +58,7 @@ pub(crate) async fn serve(
 ) {
     let Named { listener, server_name } = named;
     let client = connection.client.address;
-    let mut record = SessionRecord::new(Session::Tls, client, Arc::clone(&listener.listener));
+    let mut record = SessionRecord::new(L4Protocol::Tls, client, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
     record.reason = Box::pin(ended).await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;

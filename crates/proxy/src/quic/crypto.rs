@@ -7,6 +7,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use portcullis_model::BindAddress;
+use portcullis_telemetry::WorkerMetrics;
 use quinn::crypto::{
     self, ExportKeyingMaterialError, HeaderKey, KeyPair, Keys, PacketKey, UnsupportedVersion,
 };
@@ -20,7 +21,6 @@ use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
 use crate::reason::Reason;
 use crate::shared::Shared;
-use crate::telemetry::WorkerMetrics;
 use crate::tls::{Chosen, choose};
 
 /// The largest ClientHello, in bytes: as much as a TLS record holds (RFC 8446 §5.1). With post-quantum key shares and a

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use portcullis_telemetry::WorkerMetrics;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
 use tokio::net::UnixDatagram;
@@ -19,7 +20,6 @@ use super::earlier::{At, Earlier};
 use super::junction::{Handed, Junction, Reader, Source};
 use super::openings::Openings;
 use super::relay::{self, Sent};
-use crate::telemetry::WorkerMetrics;
 
 /// The sockets of a port that are a worker's. Two workers that receive with one would part a client's datagrams.
 pub(crate) struct Sockets {

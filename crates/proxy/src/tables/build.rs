@@ -11,7 +11,7 @@ use super::rule::Shares;
 use super::samples::samples;
 use super::{CompiledRule, Config, ServedPort};
 use crate::options::ProxyOptions;
-use crate::telemetry::{PortLogs, Sinks};
+use crate::telemetry::{ExportChannel, PortLogs, Sinks};
 use crate::upstream::{Cluster, EndpointSets, GatewayTls};
 
 /// Addresses that serve the same port share its table.
@@ -50,7 +50,8 @@ impl Builder {
             };
             config.ports.insert(*address, served);
         }
-        config.sinks = Sinks::of(config.samples(&model), &self.clusters);
+        config.sinks =
+            Sinks::new(config.samples(&model), &|target| ExportChannel::open(target, &self.clusters));
         self.model = model;
         self.config = Arc::new(config);
         Arc::clone(&self.config)
@@ -83,7 +84,7 @@ impl Builder {
         let samples = samples(port, &before.samples, &changes);
         Arc::new(ServedPort {
             table: Arc::clone(table),
-            logs: PortLogs::of(&samples, &self.clusters),
+            logs: PortLogs::new(&samples, &|target| ExportChannel::open(target, &self.clusters)),
             listener_filters: before.listener_filters.update(&changes, &self.clusters),
             tls: before.tls.update(&changes, transport, self.port_offset),
             l4: before.l4.update(&changes, |listener, route| {

@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
-use super::{endpoints, exposition};
+use super::{endpoints, metrics};
 use crate::listen::inherited::Inherited;
 use crate::proxy::StartError;
 use crate::shared::{Phase, Shared};
@@ -147,7 +147,7 @@ fn answer(head: &RequestHead, shared: &Shared) -> (u16, &'static str, String) {
         b"/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
             (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())
         }
-        b"/metrics" => (200, TEXT, exposition::render(shared)),
+        b"/metrics" => (200, TEXT, metrics::render(shared)),
         b"/endpoints" => match serde_json::to_string(&endpoints::report(shared)) {
             Ok(report) => (200, "application/json", format!("{report}\n")),
             Err(error) => (500, TEXT, format!("{error}\n")),

@@ -7,13 +7,14 @@ use std::time::Instant;
 
 use portcullis_http1::{RequestHead, ResponseHead, Version};
 use portcullis_model::Listener;
-use portcullis_routing::Entry;
+use portcullis_routing::{Entry, Scheme};
+use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
 
-use super::trace::Trace;
-use super::{Seen, WorkerMetrics};
+use super::{ExportChannel, PortLogs, with_exporter};
+use crate::exchange::Client;
 use crate::reason::Reason;
 use crate::tables::{CompiledRule, ServedPort};
-use crate::upstream::LocalTarget;
+use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
 /// A request under way.
@@ -23,7 +24,7 @@ pub(crate) struct Record {
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
     /// Method, authority and path as received; kept only if requests are logged.
-    pub(crate) summary: Option<Summary>,
+    pub(crate) summary: Option<RequestSummary>,
     pub(crate) listener: Option<Arc<Listener>>,
     pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
@@ -41,29 +42,21 @@ pub(crate) struct Record {
     pub(crate) explain: bool,
 }
 
-/// What a log line says of a request's head.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Summary {
-    pub(crate) method: String,
-    pub(crate) authority: String,
-    pub(crate) path: String,
-    pub(crate) user_agent: String,
+/// What the listeners' access logs and traces need beyond the record itself.
+pub(crate) struct Seen {
+    capture: RequestCapture<ExportChannel>,
+    pub(crate) cluster: Option<Arc<Cluster>>,
 }
 
-impl Summary {
-    pub(crate) fn of(head: &RequestHead) -> Summary {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let mut path = text(head.path());
-        if let Some(query) = head.query() {
-            path.push('?');
-            path.push_str(&String::from_utf8_lossy(query));
-        }
-        Summary {
-            method: text(head.method_name()),
-            authority: text(head.authority().unwrap_or_default()),
-            path,
-            user_agent: text(head.fields.get(b"user-agent").unwrap_or_default()),
-        }
+impl Seen {
+    /// Captures the request headers and starts the trace.
+    pub(crate) fn of(plan: &Arc<PortLogs>, head: &RequestHead, client: &Client, worker: &Worker) -> Seen {
+        let scheme = match client.scheme {
+            Scheme::Http => "http",
+            Scheme::Https => "https",
+        };
+        let capture = RequestCapture::new(plan, head, scheme, client.server_name.clone(), || worker.random());
+        Seen { capture, cluster: None }
     }
 }
 
@@ -98,28 +91,52 @@ impl Record {
     /// The request could not be read, at this port.
     pub(crate) fn unread(&mut self, served: Option<&Arc<ServedPort>>) {
         let logs = served.and_then(|served| served.logs.as_ref());
-        self.seen = logs.map(|logs| Box::new(Seen::nothing(logs)));
+        self.seen = logs.map(|logs| Box::new(Seen { capture: RequestCapture::empty(logs), cluster: None }));
     }
 
     /// Notes the head of the answer.
     pub(crate) fn answered(&mut self, head: &ResponseHead) {
         self.status = head.status();
         if let Some(seen) = &mut self.seen {
-            seen.answer(head);
+            seen.capture.response(head);
         }
     }
 
     /// Its trace, where requests have one.
     pub(crate) fn trace(&mut self) -> Option<&mut Trace> {
-        self.seen.as_mut()?.trace.as_mut()
+        self.seen.as_mut()?.capture.trace.as_mut()
     }
 
     /// Writes its lines into the access logs, and tells its spans.
     pub(crate) fn log(&self, worker: &Worker) {
         if let Some(log) = &worker.shared.access_log {
-            log.write(self);
+            log.write(&self.entry());
         }
-        worker.shared.logs.write(self, worker);
+        if let Some(seen) = &self.seen {
+            with_exporter(worker, |exporter| {
+                worker.shared.logs.write(&self.entry(), &seen.capture, exporter)
+            });
+        }
+    }
+
+    fn entry(&self) -> RequestEntry<'_> {
+        RequestEntry {
+            started: self.started,
+            client: self.client,
+            version: self.version,
+            request_id: &self.request_id,
+            summary: self.summary.as_ref(),
+            listener: self.listener.as_deref(),
+            route: self.rule.as_ref().map(|entry| &entry.route().origin),
+            rule: self.rule.as_ref().map(|entry| &entry.rule().id),
+            cluster: self.seen.as_ref().and_then(|seen| seen.cluster.as_ref()).map(|cluster| &cluster.key),
+            endpoint: self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str()),
+            attempts: self.attempts,
+            status: self.status,
+            reason: self.reason,
+            received: self.received,
+            sent: self.sent,
+        }
     }
 
     /// Whether lines are to be written about it.
@@ -127,15 +144,15 @@ impl Record {
         self.summary.is_some() || self.seen.is_some()
     }
 
-    pub(crate) fn listener(&self) -> String {
+    fn listener(&self) -> String {
         self.listener.as_ref().map_or_else(|| "-".into(), |listener| listener.id.to_string())
     }
 
-    pub(crate) fn route(&self) -> String {
+    fn route(&self) -> String {
         self.rule.as_ref().map_or_else(|| "-".into(), |entry| entry.route().origin.to_string())
     }
 
-    pub(crate) fn rule(&self) -> Option<usize> {
+    fn rule(&self) -> Option<usize> {
         self.rule.as_ref().map(|entry| entry.rule().id.index)
     }
 

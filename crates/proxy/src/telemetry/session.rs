@@ -6,39 +6,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portcullis_model::{L4Route, Listener};
+use portcullis_telemetry::{L4Protocol, SessionEntry};
 
+use super::with_exporter;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
-/// What sort of thing is passed on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Session {
-    /// A TCP connection.
-    Tcp,
-    /// A TLS connection, ended here or passed through.
-    Tls,
-    /// The datagrams of one client.
-    Udp,
-}
-
-impl Session {
-    pub(crate) const ALL: [Session; 3] = [Session::Tcp, Session::Tls, Session::Udp];
-
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Session::Tcp => "tcp",
-            Session::Tls => "tls",
-            Session::Udp => "udp",
-        }
-    }
-}
-
 /// A connection or flow under way.
 pub(crate) struct SessionRecord {
     pub(crate) started: Instant,
-    pub(crate) session: Session,
+    pub(crate) protocol: L4Protocol,
     pub(crate) client: SocketAddr,
     pub(crate) listener: Arc<Listener>,
     /// What the client asked for in its TLS handshake.
@@ -55,10 +33,10 @@ pub(crate) struct SessionRecord {
 }
 
 impl SessionRecord {
-    pub(crate) fn new(session: Session, client: SocketAddr, listener: Arc<Listener>) -> SessionRecord {
+    pub(crate) fn new(protocol: L4Protocol, client: SocketAddr, listener: Arc<Listener>) -> SessionRecord {
         SessionRecord {
             started: Instant::now(),
-            session,
+            protocol,
             client,
             listener,
             server_name: None,
@@ -74,12 +52,12 @@ impl SessionRecord {
 
     /// Counts and logs what has ended.
     pub(crate) fn end(&self, worker: &Worker) {
-        worker.metrics.session(self.session, self.reason, self.received, self.sent);
+        worker.metrics.session(self.protocol, self.reason, self.received, self.sent);
         if let Some(log) = &worker.shared.access_log {
-            log.write_session(self);
+            log.write_session(&self.entry());
         }
         if !self.listener.access_logs.is_empty() {
-            worker.shared.logs.write_session(self, worker);
+            with_exporter(worker, |exporter| worker.shared.logs.write_session(&self.entry(), exporter));
         }
     }
 
@@ -91,7 +69,20 @@ impl SessionRecord {
         }
     }
 
-    pub(crate) fn endpoint(&self) -> Option<&str> {
-        self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str())
+    fn entry(&self) -> SessionEntry<'_> {
+        SessionEntry {
+            started: self.started,
+            protocol: self.protocol,
+            client: self.client,
+            listener: &self.listener,
+            server_name: self.server_name.as_deref(),
+            route: self.route.as_ref().map(|route| &route.origin),
+            cluster: self.cluster.as_ref().map(|cluster| &cluster.key),
+            endpoint: self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str()),
+            attempts: self.attempts,
+            reason: self.reason,
+            received: self.received,
+            sent: self.sent,
+        }
     }
 }

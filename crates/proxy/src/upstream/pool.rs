@@ -85,6 +85,12 @@ impl AsRef<Health> for LocalTarget {
     }
 }
 
+impl std::fmt::Display for LocalTarget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.target.label)
+    }
+}
+
 impl LocalTarget {
     fn new(target: Arc<Target>) -> LocalTarget {
         LocalTarget {

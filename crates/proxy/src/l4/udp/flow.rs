@@ -14,7 +14,7 @@ use super::train::{self, Train, Trains};
 use super::{BATCH, Flows};
 use crate::l4::{L4Listener, choice};
 use crate::reason::Reason;
-use crate::telemetry::{Session, SessionRecord};
+use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
 use crate::upstream::Cluster;
 use crate::worker::Worker;
@@ -140,7 +140,7 @@ fn keep(kept: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
 pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: Arc<L4Listener>) {
     let worker = &flows.worker;
     let _open = worker.open_connection();
-    let mut record = SessionRecord::new(Session::Udp, peer.client, Arc::clone(&listener.listener));
+    let mut record = SessionRecord::new(L4Protocol::Udp, peer.client, Arc::clone(&listener.listener));
     let served = serve(&flows, peer, &flow, listener, &mut record);
     let reason = tokio::select! {
         biased;

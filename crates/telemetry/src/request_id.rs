@@ -4,11 +4,13 @@ use std::fmt;
 
 /// An identifier in the form of a random UUID (RFC 9562 §5.4): what other software expects in `x-request-id`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RequestId([u8; 36]);
+pub struct RequestId([u8; 36]);
 
 impl RequestId {
     /// The identifier made of 128 bits.
-    pub(crate) fn new(high: u64, low: u64) -> RequestId {
+    #[inline]
+    #[must_use]
+    pub fn new(high: u64, low: u64) -> RequestId {
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
         let mut digits = (u128::from(high) << 64) | u128::from(low);
@@ -23,7 +25,10 @@ impl RequestId {
         RequestId(text)
     }
 
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    /// The text form.
+    #[inline]
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 }

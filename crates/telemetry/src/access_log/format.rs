@@ -39,10 +39,10 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
 }
 
 /// What a format comes to.
-pub(crate) fn filled(format: &FormatString, values: &Values<'_>) -> String {
-    let mut filled = String::new();
-    text(format, values, &mut filled, escape_from);
-    filled
+pub(crate) fn render(format: &FormatString, values: &Values<'_>) -> String {
+    let mut rendered = String::new();
+    text(format, values, &mut rendered, escape_from);
+    rendered
 }
 
 /// Fills in a format. `escape` is given the line and where the last value starts in it.

@@ -4,16 +4,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counters of configuration that came over the network.
 #[derive(Debug, Default)]
-pub(crate) struct Taken {
+pub struct XdsMetrics {
     messages: AtomicU64,
     bytes: AtomicU64,
     resources: AtomicU64,
     refused: AtomicU64,
 }
 
-impl Taken {
+impl XdsMetrics {
     /// A message of so many bytes was taken, with so many resources, some of which are refused.
-    pub(crate) fn add(&self, bytes: u64, resources: u64, refused: u64) {
+    pub fn add(&self, bytes: u64, resources: u64, refused: u64) {
         let counts = [
             (&self.messages, 1),
             (&self.bytes, bytes),
@@ -33,9 +33,9 @@ impl Taken {
         }
         vec![
             ("messages", "Messages from a controller.", read(&self.messages)),
-            ("bytes", "Bytes of those.", read(&self.bytes)),
-            ("resources", "Resources in them that were new, different or no more.", read(&self.resources)),
-            ("refused_resources", "Resources of them that were refused.", read(&self.refused)),
+            ("bytes", "Bytes of messages from a controller.", read(&self.bytes)),
+            ("resources", "Resources that a controller added, changed or removed.", read(&self.resources)),
+            ("refused_resources", "Resources from a controller that were rejected.", read(&self.refused)),
         ]
     }
 }

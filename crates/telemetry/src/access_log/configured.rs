@@ -1,9 +1,4 @@
-//! The access logs that the configuration asks for: [`PortLogs`] is what has to be known of a port's requests, [`Seen`] what
-//! is known of one, [`Logs`] where lines go.
-
-pub(super) mod format;
-mod seen;
-mod values;
+//! The access logs that listeners configure: their files, and the dispatch of entries to files and collectors.
 
 use std::collections::HashMap;
 use std::io;
@@ -15,26 +10,25 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use portcullis_model::{AccessLog, Listener};
 
-pub(crate) use seen::{PortLogs, Seen};
-pub(super) use values::{HOSTNAME, Values};
-
-use super::record::Record;
-use super::session::SessionRecord;
-use super::{LogWriter, otlp};
-use crate::limits::Limits;
-use crate::worker::Worker;
+use super::{Values, format};
+use crate::capture::RequestCapture;
+use crate::entry::{RequestEntry, SessionEntry};
+use crate::otlp::Exporter;
+use crate::writer::LogWriter;
 
 /// The files that access logs are written to, by path.
-pub(crate) struct Logs {
+pub struct ConfiguredLogs {
     files: ArcSwap<HashMap<Arc<str>, Arc<LogWriter>>>,
     /// The most bytes that wait for each file.
     queue_bytes: usize,
     lost: Arc<AtomicU64>,
 }
 
-impl Logs {
-    pub(crate) fn new(limits: &Limits) -> Logs {
-        Logs { files: ArcSwap::default(), queue_bytes: limits.access_log_bytes.0, lost: Arc::default() }
+impl ConfiguredLogs {
+    /// `queue_bytes` bounds the queue of each file.
+    #[must_use]
+    pub fn new(queue_bytes: usize) -> ConfiguredLogs {
+        ConfiguredLogs { files: ArcSwap::default(), queue_bytes, lost: Arc::default() }
     }
 
     /// Starts the writer of an access log; none is standard output.
@@ -43,7 +37,7 @@ impl Logs {
     }
 
     /// Has the files of listeners open, and closes others.
-    pub(crate) fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
+    pub fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
         let before = self.files.load();
         let mut files = HashMap::new();
         for path in listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files) {
@@ -66,56 +60,54 @@ impl Logs {
     }
 
     /// Opens all files anew; false if there are none. One that fails does not keep the others from it.
-    pub(crate) fn reopen(&self) -> io::Result<bool> {
+    pub fn reopen(&self) -> io::Result<bool> {
         let results: Vec<_> = self.files.load().values().map(|writer| writer.reopen()).collect();
         results.into_iter().try_fold(false, |any, result| Ok(result? || any))
     }
 
     /// Waits until the queued lines are written, but not past the deadline.
-    pub(crate) fn flush(&self, deadline: Instant) {
+    pub fn flush(&self, deadline: Instant) {
         self.files.load().values().for_each(|writer| writer.flush(deadline));
     }
 
     /// Lines that were lost, of all access logs that there have been.
-    pub(crate) fn lost(&self) -> u64 {
+    pub fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }
 
-    /// Whether there are any.
-    pub(crate) fn are_there(&self) -> bool {
-        !self.files.load().is_empty()
+    /// Whether no file is configured.
+    pub fn is_empty(&self) -> bool {
+        self.files.load().is_empty()
     }
 
-    /// Writes the lines and spans of a request; none if nothing was to be seen of it.
-    pub(crate) fn write(&self, record: &Record, worker: &Worker) {
-        let Some(seen) = &record.seen else { return };
-        let values = Values::Request(record, seen);
-        if let Some((tracer, trace)) = seen.traced() {
-            tracer.tell(trace, record, &values, worker);
+    /// Writes the log lines and queues the spans of a request.
+    pub fn write<C>(
+        &self,
+        entry: &RequestEntry<'_>,
+        capture: &RequestCapture<C>,
+        exporter: &Exporter<'_, C>,
+    ) {
+        let values = Values::Request(entry, capture.values());
+        if let Some((tracer, trace)) = capture.sampled() {
+            tracer.export(trace, entry, &values, exporter.queue);
         }
-        match &record.listener {
-            Some(listener) => self.lines(&listener.access_logs, &values, worker),
-            None => self.lines(seen.all(), &values, worker), // no listener takes it: it is for all of the port
-        }
+        // A request that matched no listener goes to every log of the port.
+        let logs = entry.listener.map_or(capture.port_logs(), |listener| &listener.access_logs);
+        self.write_lines(logs, &values, exporter);
     }
 
-    /// Writes the lines of a connection or flow.
-    pub(crate) fn write_session(&self, record: &SessionRecord, worker: &Worker) {
-        self.lines(&record.listener.access_logs, &Values::Session(record), worker);
+    /// Writes the log lines of an L4 connection or UDP flow.
+    pub fn write_session<C>(&self, entry: &SessionEntry<'_>, exporter: &Exporter<'_, C>) {
+        self.write_lines(&entry.listener.access_logs, &Values::Session(entry), exporter);
     }
 
-    fn lines(&self, logs: &[AccessLog], values: &Values<'_>, worker: &Worker) {
+    fn write_lines<C>(&self, logs: &[AccessLog], values: &Values<'_>, exporter: &Exporter<'_, C>) {
         let files = self.files.load();
         for log in logs.iter().filter(|log| log.subject.covers_requests()) {
-            log.services.iter().for_each(|service| otlp::log(service, values, worker));
+            log.services.iter().for_each(|service| exporter.log(service, values));
             for writer in log.files.iter().filter_map(|path| files.get(path)) {
                 writer.write(format::line(&log.format, values));
             }
         }
     }
-}
-
-/// Whether something is to be seen of a listener's requests.
-pub(crate) fn are_wanted(listener: &Listener) -> bool {
-    listener.access_logs.iter().any(|log| log.subject.covers_requests())
 }

@@ -3,28 +3,22 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use portcullis_http1::RequestHead;
-use portcullis_model::{FormatString, Listener, Part, Sampler, SpanNames, Tag, Tracing};
+use portcullis_model::{FormatString, Listener, Part, Reason, Sampler, SpanNames, Tag, Tracing};
 
 use super::Trace;
 use super::context::{SpanContext, TRACEPARENT};
-use crate::reason::Reason;
-use crate::tables::Clusters;
-use crate::telemetry::Record;
-use crate::telemetry::logs::Values;
-use crate::telemetry::logs::format::{ABSENT, filled};
-use crate::telemetry::otlp::messages::{KeyValue, Span, Status};
-use crate::telemetry::otlp::{Collector, Signal, unix_nanos};
-use crate::worker::Worker;
-
-/// `SpanKind`.
-const SERVER: i32 = 2;
-const CLIENT: i32 = 3;
-/// `StatusCode`.
-const ERROR: i32 = 2;
+use crate::access_log::Values;
+use crate::access_log::format::{ABSENT, render};
+use crate::entry::RequestEntry;
+use crate::otlp::{Collector, EXPORT_TRACES, ExportQueue, ExportTarget, OpenChannel, attribute, unix_nanos};
 
 /// What every request's span says, by the names that Envoy's have: who looks at traces need not know the engine.
-const USUAL: [(&str, &str); 9] = [
+const DEFAULT_TAGS: [(&str, &str); 9] = [
     ("guid:x-request-id", "%REQ(X-REQUEST-ID)%"),
     ("http.method", "%REQ(:METHOD)%"),
     ("http.protocol", "%PROTOCOL%"),
@@ -38,9 +32,9 @@ const USUAL: [(&str, &str); 9] = [
 
 /// The tracing of a port.
 #[derive(Debug)]
-pub(crate) struct Tracer {
-    collector: Arc<Collector>,
-    wanted: Tracing,
+pub(crate) struct Tracer<C> {
+    collector: Arc<Collector<C>>,
+    config: Tracing,
     sampler: Option<Sampler>,
     names: SpanNames,
     attributes: Vec<Attribute>,
@@ -54,30 +48,31 @@ struct Attribute {
     otherwise: Option<Arc<str>>,
 }
 
-impl Tracer {
+impl<C> Tracer<C> {
     /// None where nothing is traced.
-    pub(crate) fn of(listener: &Listener, clusters: &Clusters) -> Option<Tracer> {
-        let wanted = listener.tuning.tracing.clone()?;
+    pub(crate) fn new(listener: &Listener, open: OpenChannel<'_, C>) -> Option<Tracer<C>> {
+        let config = listener.tuning.tracing.clone()?;
         let portcullis_model::Tracer::OpenTelemetry { headers, mut attributes, sampler } =
-            wanted.tracer.clone()
+            config.tracer.clone()
         else {
             return None;
         };
-        attributes.entry("service.name".into()).or_insert_with(|| Arc::clone(&wanted.service_name));
-        let collector =
-            Collector::new(Signal::Traces, &wanted.collector, (&headers, attributes), listener, clusters)?;
+        attributes.entry("service.name".into()).or_insert_with(|| Arc::clone(&config.service_name));
+        let target =
+            ExportTarget { path: EXPORT_TRACES, cluster: &config.collector, headers: &headers, listener };
+        let collector = Collector::new(&target, attributes, open)?;
         let format = |text| FormatString::new(text).ok();
-        let usual =
+        let default_names =
             SpanNames { request: format("ingress")?, attempt: format("router %UPSTREAM_CLUSTER% egress")? };
-        let mut tags = wanted.tags.clone();
-        for (name, text) in USUAL {
+        let mut tags = config.tags.clone();
+        for (name, text) in DEFAULT_TAGS {
             tags.entry(name.into()).or_insert(Tag::Formatted(format(text)?));
         }
         let attributes = tags.into_iter().map(Attribute::of).collect();
         Some(Tracer {
             collector,
-            names: wanted.span_names.clone().unwrap_or(usual),
-            wanted,
+            names: config.span_names.clone().unwrap_or(default_names),
+            config,
             sampler,
             attributes,
         })
@@ -90,53 +85,61 @@ impl Tracer {
     }
 
     /// Goes on with the trace that a request names, or begins one.
-    pub(crate) fn begin(&self, head: &RequestHead, lot: impl Fn() -> u64) -> Trace {
+    pub(crate) fn begin(&self, head: &RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
-        let trace = parent.map_or_else(|| u128::from(lot()) << 64 | u128::from(lot().max(1)), |it| it.trace);
+        let trace =
+            parent.map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |it| it.trace);
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
             (None, None) => {
-                let Tracing { client_share, random_share, overall_share, .. } = self.wanted;
-                let is_asked = head.fields.get(b"x-client-trace-id").is_some() && client_share.takes(lot());
-                (is_asked || random_share.takes(lot())) && overall_share.takes(lot())
+                let Tracing { client_share, random_share, overall_share, .. } = self.config;
+                let is_forced =
+                    head.fields.get(b"x-client-trace-id").is_some() && client_share.takes(random());
+                (is_forced || random_share.takes(random())) && overall_share.takes(random())
             }
         };
-        let own = SpanContext { trace, span: lot().max(1), sampled };
+        let own = SpanContext { trace, span: random().max(1), sampled };
         Trace { own, parent: parent.map(|parent| parent.span), attempts: Vec::new() }
     }
 
     /// Tells the spans of a request that has ended.
-    pub(crate) fn tell(&self, trace: &Trace, record: &Record, values: &Values<'_>, worker: &Worker) {
+    pub(crate) fn export(
+        &self,
+        trace: &Trace,
+        entry: &RequestEntry<'_>,
+        values: &Values<'_>,
+        queue: &ExportQueue<C>,
+    ) {
         let now = Instant::now();
-        let span = |own: u64, parent: Option<u64>, failure: Option<&str>| Span {
+        let base = |own: u64, parent: Option<u64>, failure: Option<&str>| Span {
             trace_id: trace.own.trace.to_be_bytes().into(),
             span_id: own.to_be_bytes().into(),
             parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
-            status: failure.map(|why| Status { message: why.to_owned(), code: ERROR }),
+            status: failure.map(|why| Status { message: why.to_owned(), code: StatusCode::Error.into() }),
             ..Span::default()
         };
         for attempt in &trace.attempts {
-            let told = Span {
-                name: filled(&self.names.attempt, values),
-                kind: CLIENT,
-                start: unix_nanos(attempt.began),
-                end: unix_nanos(attempt.ended.unwrap_or(now)),
-                attributes: vec![KeyValue::new("upstream_address", &attempt.endpoint.target.label)],
-                ..span(attempt.span, Some(trace.own.span), attempt.failure)
+            let span = Span {
+                name: render(&self.names.attempt, values),
+                kind: SpanKind::Client.into(),
+                start_time_unix_nano: unix_nanos(attempt.started),
+                end_time_unix_nano: unix_nanos(attempt.ended.unwrap_or(now)),
+                attributes: vec![attribute("upstream_address", &attempt.endpoint)],
+                ..base(attempt.span, Some(trace.own.span), attempt.failure)
             };
-            worker.outbox.add(&self.collector, &told);
+            queue.push(&self.collector, span);
         }
-        let why = if record.reason == Reason::Ok { "" } else { record.reason.as_str() };
-        let told = Span {
-            name: filled(&self.names.request, values),
-            kind: SERVER,
-            start: unix_nanos(record.started),
-            end: unix_nanos(now),
-            attributes: self.attributes.iter().filter_map(|attribute| attribute.told(values)).collect(),
-            ..span(trace.own.span, trace.parent, matches!(record.status, 0 | 500..).then_some(why))
+        let why = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
+        let span = Span {
+            name: render(&self.names.request, values),
+            kind: SpanKind::Server.into(),
+            start_time_unix_nano: unix_nanos(entry.started),
+            end_time_unix_nano: unix_nanos(now),
+            attributes: self.attributes.iter().filter_map(|attribute| attribute.evaluate(values)).collect(),
+            ..base(trace.own.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(why))
         };
-        worker.outbox.add(&self.collector, &told);
+        queue.push(&self.collector, span);
     }
 }
 
@@ -167,10 +170,10 @@ impl Attribute {
     }
 
     /// None where it comes to nothing.
-    fn told(&self, values: &Values<'_>) -> Option<KeyValue> {
-        let found = self.format.as_ref().map(|format| filled(format, values));
+    fn evaluate(&self, values: &Values<'_>) -> Option<KeyValue> {
+        let found = self.format.as_ref().map(|format| render(format, values));
         let found = found.filter(|text| text != ABSENT || self.otherwise.is_none());
         let text = found.or_else(|| self.otherwise.as_deref().map(str::to_owned))?;
-        (!text.is_empty()).then(|| KeyValue::new(&self.name, text))
+        (!text.is_empty()).then(|| attribute(&self.name, text))
     }
 }

@@ -1,0 +1,85 @@
+//! Sends a worker's OTLP batches to their collectors, through the ordinary upstream path.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_filters::grpc;
+use portcullis_http1::RequestHead;
+use portcullis_telemetry::{Batch, CapturePlan, ExportTarget, Exporter, MetricReader};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::metrics;
+use crate::exchange;
+use crate::tables::Clusters;
+use crate::tables::rule::Backend;
+use crate::upstream::GatewayTls;
+use crate::worker::Worker;
+
+/// How long a batch waits for more items, and how long a stopping worker waits for its last exports.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// What a port captures for its logs and traces.
+pub(crate) type PortLogs = CapturePlan<ExportChannel>;
+/// The collectors of a configuration.
+pub(crate) type Sinks = portcullis_telemetry::Sinks<ExportChannel>;
+
+/// A collector's backend, and the head of every export call to it.
+#[derive(Debug)]
+pub(crate) struct ExportChannel {
+    pub(crate) backend: Backend,
+    pub(crate) head: RequestHead,
+}
+
+impl ExportChannel {
+    /// `None` if the target's headers do not form a valid request; the error is logged.
+    pub(crate) fn open(target: &ExportTarget<'_>, clusters: &Clusters) -> Option<ExportChannel> {
+        let origin = &target.cluster.endpoints.origin;
+        let headers = target.headers.iter().map(|(name, value)| (name.as_str(), &**value));
+        let head = grpc::call(&format!("{}.{}", origin.name, origin.namespace), target.path, headers)
+            .inspect_err(|error| tracing::error!(collector = %origin, %error, "cannot export telemetry"))
+            .ok()?;
+        let backend = Backend::plain(target.cluster, clusters, &GatewayTls::of(target.listener));
+        Some(ExportChannel { backend, head })
+    }
+}
+
+/// Calls `write` with the worker's queue and the collectors of the current configuration.
+pub(super) fn with_exporter(worker: &Worker, write: impl FnOnce(&Exporter<'_, ExportChannel>)) {
+    let config = worker.config();
+    write(&Exporter { sinks: config.sinks(), queue: &worker.exports, lost: &worker.metrics.telemetry_lost });
+}
+
+/// Sends a worker's batches until its queue is closed. The first worker also exports the metrics of all workers.
+pub(crate) async fn export(worker: Rc<Worker>) {
+    let queue = &worker.exports;
+    let mut reader = (worker.index == 0).then(MetricReader::start);
+    let mut in_flight = JoinSet::new();
+    while !queue.is_closed() {
+        let _ = timeout(LINGER, queue.ready()).await; // send in either case
+        if let Some(reader) = reader.as_mut().filter(|reader| reader.is_due() || queue.is_closed()) {
+            reader.export(worker.config().sinks(), queue, || metrics::collect(&worker.shared));
+        }
+        while in_flight.try_join_next().is_some() {}
+        for batch in queue.take() {
+            if in_flight.len() < worker.shared.options.limits.telemetry_batches {
+                in_flight.spawn_local(send(Rc::clone(&worker), batch));
+            } else {
+                worker.metrics.telemetry_lost.add(batch.count());
+            }
+        }
+    }
+    let _ = timeout(LINGER, in_flight.join_all()).await; // losses can no longer be reported
+}
+
+async fn send(worker: Rc<Worker>, batch: Batch<ExportChannel>) {
+    let (collector, count) = (Arc::clone(&batch.collector), batch.count());
+    let request = (collector.channel.head.clone(), grpc::frame(&batch.encode()));
+    let timeout = worker.shared.options.limits.telemetry_timeout;
+    let failure = exchange::call(&worker, &collector.channel.backend, request, timeout).await.err();
+    if failure.is_some() {
+        worker.metrics.telemetry_lost.add(count);
+    }
+    collector.report(failure.as_deref());
+}

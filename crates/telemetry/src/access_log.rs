@@ -1,0 +1,11 @@
+//! Access logs: the built-in one of `--access-log`, and those that listeners configure with Envoy's format strings.
+
+mod builtin;
+mod builtin_l4;
+mod configured;
+pub(crate) mod format;
+mod values;
+
+pub use builtin::{AccessLogFormat, AccessLogOptions, BuiltinLog, OpenLogError};
+pub use configured::ConfiguredLogs;
+pub(crate) use values::{HOSTNAME, Values};

@@ -1,0 +1,162 @@
+//! What operators come to.
+
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use portcullis_model::{Operator, Reason};
+
+use crate::capture::CapturedValues;
+use crate::entry::{RequestEntry, SessionEntry};
+
+/// What a line is about.
+pub(crate) enum Values<'r> {
+    Request(&'r RequestEntry<'r>, CapturedValues<'r>),
+    Session(&'r SessionEntry<'r>),
+}
+
+/// The name of this machine.
+pub(crate) static HOSTNAME: LazyLock<String> =
+    LazyLock::new(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
+
+impl Values<'_> {
+    /// Writes an operator's value, unescaped; false if there is none.
+    pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
+        match operator {
+            Operator::Hostname => text(into, &HOSTNAME),
+            Operator::EnvoyOnly(_) => false,
+            operator => match self {
+                Values::Request(entry, captured) => request_value(entry, captured, operator, into),
+                Values::Session(entry) => session_value(entry, operator, into),
+            },
+        }
+    }
+}
+
+fn request_value(
+    entry: &RequestEntry<'_>,
+    captured: &CapturedValues<'_>,
+    operator: &Operator,
+    into: &mut String,
+) -> bool {
+    use Operator::*;
+    match operator {
+        StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
+        Duration => number(into, millis(entry.started)),
+        Protocol => text(into, entry.protocol()),
+        ResponseCode => number(into, entry.status.into()),
+        ResponseCodeDetails => text(into, details(entry.reason)),
+        ResponseFlags => text(into, flags(entry.reason)),
+        UpstreamTransportFailureReason => transport_failure(into, entry.reason),
+        BytesReceived => number(into, entry.received),
+        BytesSent => number(into, entry.sent),
+        Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
+        Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
+        ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
+        UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
+        UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
+        UpstreamAttempts => number(into, entry.attempts.into()),
+        RouteName => entry.rule.is_some_and(|id| write!(into, "{}/{}", id.route, id.index).is_ok()),
+        ServerName => captured.server_name.is_some_and(|name| lossy(into, name.as_bytes())),
+        ConnectionTerminationDetails | Hostname | EnvoyOnly(_) => false,
+    }
+}
+
+fn session_value(entry: &SessionEntry<'_>, operator: &Operator, into: &mut String) -> bool {
+    use Operator::*;
+    match operator {
+        StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
+        Duration => number(into, millis(entry.started)),
+        ResponseCode => number(into, 0),
+        ResponseFlags => text(into, flags(entry.reason)),
+        ConnectionTerminationDetails => entry.reason != Reason::Ok && text(into, entry.reason.as_str()),
+        UpstreamTransportFailureReason => transport_failure(into, entry.reason),
+        BytesReceived => number(into, entry.received),
+        BytesSent => number(into, entry.sent),
+        ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
+        UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
+        UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
+        UpstreamAttempts => number(into, entry.attempts.into()),
+        RouteName => entry.route.is_some_and(|route| display(into, route)),
+        ServerName => entry.server_name.is_some_and(|name| lossy(into, name.as_bytes())),
+        Protocol | ResponseCodeDetails | Request(_) | Response(_) | Hostname | EnvoyOnly(_) => false,
+    }
+}
+
+fn text(into: &mut String, text: &str) -> bool {
+    into.push_str(text);
+    true
+}
+
+fn display(into: &mut String, value: &impl std::fmt::Display) -> bool {
+    write!(into, "{value}").is_ok()
+}
+
+fn number(into: &mut String, value: u64) -> bool {
+    write!(into, "{value}").is_ok()
+}
+
+/// What a client or backend chooses, which need not be UTF-8.
+fn lossy(into: &mut String, value: &[u8]) -> bool {
+    text(into, &String::from_utf8_lossy(value))
+}
+
+fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
+    let address = SocketAddr::new(client.ip().to_canonical(), client.port());
+    match operator {
+        Operator::ClientIp => display(into, &address.ip()),
+        Operator::ClientPort => display(into, &address.port()),
+        _ => display(into, &address),
+    }
+}
+
+fn millis(started: Instant) -> u64 {
+    u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
+}
+
+fn start_time(started: Instant) -> Timestamp {
+    let now = Timestamp::now();
+    now.checked_sub(started.elapsed()).unwrap_or(now)
+}
+
+/// Envoy's own word for an answer that came from the backend; else our reason.
+fn details(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Ok => "via_upstream",
+        reason => reason.as_str(),
+    }
+}
+
+fn transport_failure(into: &mut String, reason: Reason) -> bool {
+    use Reason::*;
+    let is_transport = matches!(
+        reason,
+        ConnectRefused | ConnectTimeout | ConnectFailed | UpstreamTls | UpstreamCertificate | UpstreamReset
+    );
+    is_transport && text(into, reason.as_str())
+}
+
+/// Envoy's letters for a reason.
+///
+/// Source: Envoy's documentation, "Access log command operators", `%RESPONSE_FLAGS%`.
+fn flags(reason: Reason) -> &'static str {
+    use Reason::*;
+    match reason {
+        NoListener | NoRule => "NR",
+        BackendInvalid | BackendGuarded | NoBackends | ZeroWeight => "NC",
+        NoEndpoint | ResolveFailed => "UH",
+        ConnectRefused | ConnectTimeout | ConnectFailed | UpstreamTls | UpstreamCertificate => "UF",
+        UpstreamOverflow => "UO",
+        UpstreamReset => "UC",
+        UpstreamRefused => "UR",
+        UpstreamProtocol => "UPE",
+        RequestTimeout | BackendTimeout | SendTimeout => "UT",
+        ClientClosed => "DC",
+        BadRequest | HeadTooLarge | BodyTooLarge | Unsupported | Http2Protocol | Http3Protocol => "DPE",
+        AuthDenied | AuthFailed => "UAEX",
+        ClientTimeout | Idle => "SI",
+        _ => "-",
+    }
+}

@@ -1,0 +1,135 @@
+//! What the proxy reports about a finished request, connection or UDP flow. Entries are built only when something is
+//! logged or traced.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use portcullis_http1::{RequestHead, Version};
+use portcullis_model::{ClusterKey, Listener, Origin, Reason, RuleId};
+
+/// A finished HTTP request.
+#[derive(Clone, Copy)]
+pub struct RequestEntry<'r> {
+    /// When its head was received.
+    pub started: Instant,
+    /// The client's address.
+    pub client: SocketAddr,
+    /// The downstream HTTP version.
+    pub version: Version,
+    /// The value of `x-request-id`.
+    pub request_id: &'r [u8],
+    /// `None` if the request could not be parsed, or the built-in access log is off.
+    pub summary: Option<&'r RequestSummary>,
+    /// The listener that matched.
+    pub listener: Option<&'r Listener>,
+    /// The route that matched.
+    pub route: Option<&'r Origin>,
+    /// The rule that matched.
+    pub rule: Option<&'r RuleId>,
+    /// The selected cluster.
+    pub cluster: Option<&'r ClusterKey>,
+    /// The endpoint of the last attempt.
+    pub endpoint: Option<&'r str>,
+    /// The number of upstream attempts.
+    pub attempts: u32,
+    /// The response status; 0 if no response was started.
+    pub status: u16,
+    /// Why the request ended as it did.
+    pub reason: Reason,
+    /// Request body bytes.
+    pub received: u64,
+    /// Response body bytes.
+    pub sent: u64,
+}
+
+impl RequestEntry<'_> {
+    pub(crate) fn protocol(&self) -> &'static str {
+        match self.version {
+            Version::Http10 => "HTTP/1.0",
+            Version::Http11 => "HTTP/1.1",
+            Version::Http2 => "HTTP/2",
+            Version::Http3 => "HTTP/3",
+        }
+    }
+}
+
+/// The parts of a request head that the built-in access log prints, as they were received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RequestSummary {
+    pub(crate) method: String,
+    pub(crate) authority: String,
+    pub(crate) path: String,
+    pub(crate) user_agent: String,
+}
+
+impl RequestSummary {
+    /// Copies them from a head, before filters change it.
+    #[must_use]
+    pub fn of(head: &RequestHead) -> RequestSummary {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let mut path = text(head.path());
+        if let Some(query) = head.query() {
+            path.push('?');
+            path.push_str(&String::from_utf8_lossy(query));
+        }
+        RequestSummary {
+            method: text(head.method_name()),
+            authority: text(head.authority().unwrap_or_default()),
+            path,
+            user_agent: text(head.fields.get(b"user-agent").unwrap_or_default()),
+        }
+    }
+}
+
+/// The protocol of an L4 session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum L4Protocol {
+    /// A TCP connection.
+    Tcp,
+    /// A TLS connection, terminated or passed through.
+    Tls,
+    /// A UDP flow: the datagrams of one client.
+    Udp,
+}
+
+impl L4Protocol {
+    pub(crate) const ALL: [L4Protocol; 3] = [L4Protocol::Tcp, L4Protocol::Tls, L4Protocol::Udp];
+
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            L4Protocol::Tcp => "tcp",
+            L4Protocol::Tls => "tls",
+            L4Protocol::Udp => "udp",
+        }
+    }
+}
+
+/// A finished L4 connection or UDP flow.
+#[derive(Clone, Copy)]
+pub struct SessionEntry<'r> {
+    /// When it started.
+    pub started: Instant,
+    /// Its protocol.
+    pub protocol: L4Protocol,
+    /// The client's address.
+    pub client: SocketAddr,
+    /// The listener that accepted it.
+    pub listener: &'r Listener,
+    /// The SNI name.
+    pub server_name: Option<&'r str>,
+    /// The route that matched.
+    pub route: Option<&'r Origin>,
+    /// The selected cluster.
+    pub cluster: Option<&'r ClusterKey>,
+    /// The endpoint of the last attempt.
+    pub endpoint: Option<&'r str>,
+    /// The number of connection attempts.
+    pub attempts: u32,
+    /// Why it ended.
+    pub reason: Reason,
+    /// Bytes from the client.
+    pub received: u64,
+    /// Bytes to the client.
+    pub sent: u64,
+}

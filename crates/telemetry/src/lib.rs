@@ -1,0 +1,30 @@
+//! Telemetry of the native proxy: access logs, metrics and traces, and their export to files, Prometheus and OTLP.
+//!
+//! Recording never blocks a request. Output that cannot keep up is dropped and counted. This crate does no routing
+//! and opens no sockets: the proxy describes a finished request or connection, and sends the OTLP batches itself.
+//! The type parameter `C` is the proxy's channel to an OTLP collector.
+//!
+//! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
+//! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export).
+#![forbid(unsafe_code)]
+
+mod access_log;
+mod capture;
+mod entry;
+pub mod escape;
+mod metrics;
+mod otlp;
+mod request_id;
+mod sinks;
+mod trace;
+mod writer;
+
+pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError};
+pub use capture::{CapturePlan, RequestCapture};
+pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry};
+pub use metrics::{Counter, MetricFamily, MetricSources, WorkerMetrics, XdsMetrics, encode_prometheus};
+pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
+pub use request_id::RequestId;
+pub use sinks::Sinks;
+pub use trace::Trace;
+pub use writer::{Destination, LogWriter};

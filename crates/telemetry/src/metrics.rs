@@ -1,0 +1,14 @@
+//! Metrics: per-worker counters, which are summed into metric families only when they are scraped or exported.
+
+mod catalog;
+mod counters;
+mod family;
+mod prometheus;
+mod xds;
+
+pub use catalog::MetricSources;
+pub use counters::{Counter, WorkerMetrics};
+pub use family::MetricFamily;
+pub(crate) use family::{Durations, MetricValue, Series};
+pub use prometheus::encode_prometheus;
+pub use xds::XdsMetrics;

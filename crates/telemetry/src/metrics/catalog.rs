@@ -1,0 +1,178 @@
+//! Which metrics there are. Labels have few values, all known beforehand but those of certificates and backends, which the
+//! configuration bounds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_http1::Version;
+use portcullis_model::{EndpointsKey, Origin, Reason};
+
+use super::counters::DURATION_BUCKETS;
+use super::{Durations, MetricFamily, MetricValue, Series, WorkerMetrics, XdsMetrics};
+use crate::entry::L4Protocol;
+use crate::writer::process_log_lost;
+
+/// Reads one counter of a worker.
+type Read = fn(&WorkerMetrics) -> u64;
+
+/// Counters without labels: name, help, and where each worker has its part.
+#[rustfmt::skip]
+const PLAIN: [(&str, &str, Read); 18] = [
+    ("connections", "Client connections accepted.", WorkerMetrics::connections),
+    ("tls_handshakes", "TLS handshakes that succeeded.", |of| of.tls_handshakes.get()),
+    ("request_body_bytes", "Bytes of request bodies.", |of| of.bytes_received.get()),
+    ("response_body_bytes", "Bytes of response bodies.", |of| of.bytes_sent.get()),
+    ("tunnels", "Upgraded connections.", |of| of.tunnels.get()),
+    ("session_received_bytes", "Bytes from clients of TLS, TCP and UDP listeners.", |of| of.session_bytes_received.get()),
+    ("session_sent_bytes", "Bytes to clients of TLS, TCP and UDP listeners.", |of| of.session_bytes_sent.get()),
+    ("udp_dropped_datagrams", "UDP datagrams that were not forwarded.", |of| of.datagrams_dropped.get()),
+    ("quic_handed_over_datagrams", "QUIC datagrams forwarded to another worker or to a previous process.", |of| of.quic_handed_over.get()),
+    ("quic_retries", "QUIC Retry packets sent to validate client addresses.", |of| of.quic_retries.get()),
+    ("upstream_connects", "Connections opened to endpoints.", |of| of.upstream_connects.get()),
+    ("upstream_connect_failures", "Connections to endpoints that failed.", |of| of.upstream_connect_failures.get()),
+    ("upstream_reuses", "Requests sent on a pooled connection.", |of| of.upstream_reuses.get()),
+    ("upstream_replays", "Requests sent again after a pooled connection had closed.", |of| of.replays.get()),
+    ("upstream_retries", "Attempts that followed a failed one.", |of| of.retries.get()),
+    ("upstream_mirrored", "Mirrored requests started.", |of| of.mirrored.get()),
+    ("upstream_mirrors_lost", "Mirrored requests that failed, were too slow or exceeded a limit.", |of| of.mirrors_lost.get()),
+    ("telemetry_lost", "Log records, spans and metrics that could not be exported.", |of| of.telemetry_lost.get()),
+];
+
+/// Everything that metrics are read from.
+pub struct MetricSources<'s> {
+    /// The counters of each worker.
+    pub workers: &'s [Arc<WorkerMetrics>],
+    /// The counters of configuration received from a controller.
+    pub xds: &'s XdsMetrics,
+    /// Lost access log lines; `None` omits the metric.
+    pub access_log_lost: Option<u64>,
+    /// Ejections by outlier detection so far.
+    pub ejections: u64,
+    /// Ejections that were skipped because too few endpoints would have remained.
+    pub ejections_spared: u64,
+    /// The number of currently ejected endpoints of each backend that has any.
+    pub ejected: Vec<(EndpointsKey, u64)>,
+    /// When each served certificate expires, in Unix seconds, by its Secret.
+    pub certificate_expiries: BTreeMap<&'s Origin, i64>,
+}
+
+impl MetricSources<'_> {
+    /// The current value of every metric.
+    #[must_use]
+    pub fn collect(&self) -> Vec<MetricFamily> {
+        let mut all = Catalog { families: Vec::new(), sources: self };
+        for (name, help, of) in PLAIN {
+            all.count(name, help, all.sum(of));
+        }
+        all.connections();
+        all.requests();
+        all.endpoints();
+        all.certificates();
+        for (name, help, count) in self.xds.counters() {
+            all.count(&format!("configuration_{name}"), help, count);
+        }
+        if let Some(lost) = self.access_log_lost {
+            all.count("access_log_lost", "Access log lines lost to a full queue or a failed write.", lost);
+        }
+        all.count(
+            "log_lost",
+            "Process log lines lost to a full queue or a failed write.",
+            process_log_lost(),
+        );
+        all.families
+    }
+}
+
+struct Catalog<'s> {
+    families: Vec<MetricFamily>,
+    sources: &'s MetricSources<'s>,
+}
+
+fn series(labels: &[(&'static str, &str)], value: u64) -> Series {
+    (labels.iter().map(|&(name, value)| (name, value.to_owned())).collect(), value)
+}
+
+impl Catalog<'_> {
+    fn sum(&self, of: impl Fn(&WorkerMetrics) -> u64) -> u64 {
+        self.sources.workers.iter().map(|metrics| of(metrics)).sum()
+    }
+
+    fn add(&mut self, name: &str, help: &'static str, value: MetricValue) {
+        self.families.push(MetricFamily { name: format!("portcullis_{name}"), help, value });
+    }
+
+    fn count(&mut self, name: &str, help: &'static str, count: u64) {
+        self.add(name, help, MetricValue::Counter(vec![series(&[], count)]));
+    }
+
+    /// A series for each reason that has occurred.
+    fn by_reason(
+        &self,
+        labels: &[(&'static str, &str)],
+        of: impl Fn(&WorkerMetrics, Reason) -> u64,
+    ) -> Vec<Series> {
+        let counts =
+            Reason::ALL.iter().map(|reason| (reason.as_str(), self.sum(|metrics| of(metrics, *reason))));
+        let occurred = counts.filter(|(_, count)| *count > 0);
+        occurred.map(|(reason, count)| series(&[labels, &[("reason", reason)]].concat(), count)).collect()
+    }
+
+    fn connections(&mut self) {
+        let open = MetricValue::Gauge(vec![series(&[], self.sum(WorkerMetrics::open_connections))]);
+        self.add("connections_open", "Client connections that are open.", open);
+        let refused = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::refusals));
+        self.add("refused", "Connections and streams refused before a request, by reason.", refused);
+        let ended = L4Protocol::ALL.map(|session| {
+            self.by_reason(&[("protocol", session.as_str())], |of, reason| of.sessions_ended(session, reason))
+        });
+        let help = "Connections and UDP flows of TLS, TCP and UDP listeners, by how they ended.";
+        self.add("sessions", help, MetricValue::Counter(ended.concat()));
+    }
+
+    fn requests(&mut self) {
+        use Version::{Http2, Http3, Http10, Http11};
+        let ended = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::requests_ended));
+        self.add("requests", "Requests by the reason of their outcome.", ended);
+        let classes = ["none", "1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().enumerate();
+        let classes =
+            classes.map(|(class, label)| series(&[("class", label)], self.sum(|of| of.statuses(class))));
+        let classes = MetricValue::Counter(classes.collect());
+        self.add("responses", "Responses by status class; none for requests without a response.", classes);
+        let versions = [(Http10, "1.0"), (Http11, "1.1"), (Http2, "2"), (Http3, "3")]
+            .map(|(version, label)| series(&[("version", label)], self.sum(|of| of.versions(version))));
+        self.add("requests_by_protocol", "Requests by HTTP version.", MetricValue::Counter(versions.into()));
+        let durations = MetricValue::Durations(Durations {
+            buckets: (0..=DURATION_BUCKETS.len()).map(|bucket| self.sum(|of| of.durations(bucket))).collect(),
+            micros: self.sum(|of| of.duration_sum_micros.get()),
+        });
+        self.add(
+            "request_duration_seconds",
+            "Time from receiving the request head to the end of the response.",
+            durations,
+        );
+    }
+
+    fn endpoints(&mut self) {
+        let help = "Endpoint ejections after consecutive failures.";
+        self.count("upstream_ejections", help, self.sources.ejections);
+        let help = "Ejections skipped because too few of the backend's endpoints would have remained.";
+        self.count("upstream_ejections_spared", help, self.sources.ejections_spared);
+        let ejected = self.sources.ejected.iter().map(|(key, count)| {
+            let (of, port) = (&key.origin, key.port.to_string());
+            series(
+                &[("kind", &of.kind), ("namespace", &of.namespace), ("name", &of.name), ("port", &port)],
+                *count,
+            )
+        });
+        let help = "Currently ejected endpoints, for backends that have any.";
+        self.add("upstream_ejected_endpoints", help, MetricValue::Gauge(ejected.collect()));
+    }
+
+    fn certificates(&mut self) {
+        let expiries = self.sources.certificate_expiries.iter().map(|(of, &expiry)| {
+            series(&[("namespace", &of.namespace), ("secret", &of.name)], expiry.try_into().unwrap_or(0))
+        });
+        let help = "When the first certificate of a served chain expires, in Unix time.";
+        self.add("certificate_expiry_timestamp_seconds", help, MetricValue::Gauge(expiries.collect()));
+    }
+}

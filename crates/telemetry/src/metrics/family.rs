@@ -1,0 +1,84 @@
+//! The metrics at one moment, summed over the workers, whoever they are told to.
+
+use super::counters::DURATION_BUCKETS;
+
+/// A metric with all its series.
+#[derive(Debug)]
+pub struct MetricFamily {
+    /// Without the `_total` suffix of counters.
+    pub(crate) name: String,
+    pub(crate) help: &'static str,
+    pub(crate) value: MetricValue,
+}
+
+impl MetricFamily {
+    /// The name as Prometheus shows it.
+    pub(crate) fn full_name(&self) -> String {
+        let suffix = if matches!(self.value, MetricValue::Counter(_)) { "_total" } else { "" };
+        format!("{}{suffix}", self.name)
+    }
+}
+
+/// Labels and a value.
+pub(crate) type Series = (Vec<(&'static str, String)>, u64);
+
+/// What a metric says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum MetricValue {
+    Counter(Vec<Series>),
+    Gauge(Vec<Series>),
+    Durations(Durations),
+}
+
+/// A histogram of times.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Durations {
+    /// How many lie in each bucket alone; the last has no end.
+    pub(crate) buckets: Vec<u64>,
+    pub(super) micros: u64,
+}
+
+impl Durations {
+    /// The ends of the buckets, in seconds.
+    pub(crate) fn bounds() -> impl Iterator<Item = f64> {
+        DURATION_BUCKETS.into_iter().map(|millis| millis as f64 / 1e3)
+    }
+
+    /// The number of observations.
+    pub(crate) fn count(&self) -> u64 {
+        self.buckets.iter().sum()
+    }
+
+    /// The sum of all observations.
+    pub(crate) fn seconds(&self) -> f64 {
+        self.micros as f64 / 1e6
+    }
+}
+
+impl MetricValue {
+    /// What was counted after an earlier reading.
+    pub(crate) fn since(&self, earlier: &MetricValue) -> MetricValue {
+        match (self, earlier) {
+            (MetricValue::Counter(now), MetricValue::Counter(then)) => {
+                let grown = |(labels, value): &Series| {
+                    let before =
+                        then.iter().find(|(same, _)| same == labels).map_or(0, |(_, before)| *before);
+                    (labels.clone(), value.saturating_sub(before))
+                };
+                MetricValue::Counter(now.iter().map(grown).collect())
+            }
+            (MetricValue::Durations(now), MetricValue::Durations(then)) => {
+                MetricValue::Durations(Durations {
+                    buckets: now
+                        .buckets
+                        .iter()
+                        .zip(&then.buckets)
+                        .map(|(now, then)| now.saturating_sub(*then))
+                        .collect(),
+                    micros: now.micros.saturating_sub(then.micros),
+                })
+            }
+            (now, _) => now.clone(),
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! OTLP over gRPC, for logs, spans and metrics.
+//!
+//! A [`Collector`] is an ordinary backend, with endpoints, health and TLS. Each worker batches items in its own
+//! [`ExportQueue`] and sends them itself. No request waits for an export; items that cannot be sent are dropped and
+//! counted.
+
+mod metrics;
+mod queue;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Instant, SystemTime};
+
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
+use opentelemetry_proto::tonic::logs::v1::LogRecord;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use portcullis_model::{ClusterKey, HeaderName, Listener, LogService, LogServiceKind, Origin};
+
+pub use metrics::MetricReader;
+pub use queue::{Batch, ExportQueue};
+
+use crate::access_log::format::render;
+use crate::access_log::{HOSTNAME, Values};
+use crate::metrics::Counter;
+use crate::sinks::Sinks;
+
+/// The gRPC methods of the three signals.
+pub(crate) const EXPORT_LOGS: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+pub(crate) const EXPORT_METRICS: &str = "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export";
+pub(crate) const EXPORT_TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+
+/// Where one signal is exported to. The proxy creates a channel from it when the configuration changes.
+pub struct ExportTarget<'t> {
+    /// The path of the gRPC method.
+    pub path: &'static str,
+    /// The collector's cluster.
+    pub cluster: &'t ClusterKey,
+    /// The gRPC metadata of every call.
+    pub headers: &'t [(HeaderName, Arc<str>)],
+    /// The listener whose backend TLS settings apply.
+    pub listener: &'t Listener,
+}
+
+/// Creates the channel for a target; `None` if the target is unusable.
+pub(crate) type OpenChannel<'o, C> = &'o dyn Fn(&ExportTarget<'_>) -> Option<C>;
+
+/// An OTLP collector for one signal.
+#[derive(Debug)]
+pub struct Collector<C> {
+    /// The proxy's channel to it.
+    pub channel: C,
+    resource: Resource,
+    origin: Origin,
+    /// Whether the last export failed. Only the first of consecutive failures is logged.
+    failing: AtomicBool,
+}
+
+impl<C> Collector<C> {
+    /// `resource` has the attributes that describe this proxy.
+    pub(crate) fn new(
+        target: &ExportTarget<'_>,
+        mut resource: BTreeMap<Arc<str>, Arc<str>>,
+        open: OpenChannel<'_, C>,
+    ) -> Option<Arc<Collector<C>>> {
+        // Without an instance ID, the counters of a fleet's proxies would look like one counter that goes up and down.
+        for (name, value) in [("service.name", "portcullis"), ("service.instance.id", &HOSTNAME)] {
+            resource.entry(name.into()).or_insert_with(|| value.into());
+        }
+        let attributes = resource.iter().map(|(name, value)| attribute(name, &**value)).collect();
+        Some(Arc::new(Collector {
+            channel: open(target)?,
+            resource: Resource { attributes, ..Resource::default() },
+            origin: target.cluster.endpoints.origin.clone(),
+            failing: AtomicBool::new(false),
+        }))
+    }
+
+    /// Records the outcome of an export: the cause of its failure, if it failed.
+    pub fn report(&self, failure: Option<&str>) {
+        let was_failing = self.failing.swap(failure.is_some(), Ordering::Relaxed);
+        if let Some(cause) = failure.filter(|_| !was_failing) {
+            tracing::warn!(collector = %self.origin, cause, "telemetry export failed");
+        }
+    }
+}
+
+/// What a worker needs to export logs and spans.
+pub struct Exporter<'w, C> {
+    /// The collectors of the current configuration.
+    pub sinks: &'w Sinks<C>,
+    /// The worker's queue.
+    pub queue: &'w ExportQueue<C>,
+    /// Counts items that have no collector.
+    pub lost: &'w Counter,
+}
+
+impl<C> Exporter<'_, C> {
+    /// Queues the log record of a request, connection or flow.
+    pub(crate) fn log(&self, service: &LogService, values: &Values<'_>) {
+        let LogServiceKind::OpenTelemetry { body, attributes, .. } = &service.kind else { return };
+        let Some(collector) = self.sinks.log_collector(service) else { return self.lost.add(1) };
+        let (started, span) = match values {
+            Values::Request(entry, captured) => (entry.started, captured.span),
+            Values::Session(entry) => (entry.started, None),
+        };
+        let record = LogRecord {
+            time_unix_nano: unix_nanos(started),
+            body: body.as_ref().map(|body| string_value(render(body, values))),
+            attributes: attributes
+                .iter()
+                .map(|(name, format)| attribute(name, render(format, values)))
+                .collect(),
+            trace_id: span.map(|span| span.trace.to_be_bytes().into()).unwrap_or_default(),
+            span_id: span.map(|span| span.span.to_be_bytes().into()).unwrap_or_default(),
+            ..LogRecord::default()
+        };
+        self.queue.push(collector, record);
+    }
+}
+
+pub(crate) fn attribute(key: &str, value: impl Into<String>) -> KeyValue {
+    KeyValue { key: key.to_owned(), value: Some(string_value(value.into())), ..KeyValue::default() }
+}
+
+fn string_value(text: String) -> AnyValue {
+    AnyValue { value: Some(any_value::Value::StringValue(text)) }
+}
+
+/// A past instant in nanoseconds since the Unix epoch.
+pub(crate) fn unix_nanos(instant: Instant) -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    u64::try_from(now.saturating_sub(instant.elapsed()).as_nanos()).unwrap_or(u64::MAX)
+}

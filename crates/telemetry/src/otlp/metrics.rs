@@ -1,0 +1,116 @@
+//! Metrics export, with the same names and labels as the Prometheus endpoint.
+
+use std::time::{Duration, Instant};
+
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value;
+use opentelemetry_proto::tonic::metrics::v1::{
+    AggregationTemporality, Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint, Sum,
+};
+use portcullis_model::MetricSink;
+
+use super::{ExportQueue, attribute, unix_nanos};
+use crate::metrics::{Durations, MetricFamily, MetricValue, Series};
+use crate::sinks::Sinks;
+
+/// The export interval; the same as Envoy's.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// Reads the metrics periodically, and keeps the previous reading to compute deltas.
+pub struct MetricReader {
+    due: Instant,
+    /// When counting began, in Unix nanoseconds.
+    started: u64,
+    /// When `last` was read, in Unix nanoseconds.
+    last_read: u64,
+    last: Vec<MetricFamily>,
+}
+
+impl MetricReader {
+    /// Starts the first interval.
+    #[must_use]
+    pub fn start() -> MetricReader {
+        let started = unix_nanos(Instant::now());
+        MetricReader { due: Instant::now() + INTERVAL, started, last_read: started, last: Vec::new() }
+    }
+
+    /// Whether the interval has passed.
+    #[must_use]
+    pub fn is_due(&self) -> bool {
+        self.due <= Instant::now()
+    }
+
+    /// Queues all metrics for each metric sink. `collect` is called only if there is a sink.
+    pub fn export<C>(
+        &mut self,
+        sinks: &Sinks<C>,
+        queue: &ExportQueue<C>,
+        collect: impl FnOnce() -> Vec<MetricFamily>,
+    ) {
+        self.due = Instant::now() + INTERVAL;
+        if sinks.metrics.is_empty() {
+            return;
+        }
+        let (families, now) = (collect(), unix_nanos(Instant::now()));
+        for (sink, collector) in &sinks.metrics {
+            for metric in families.iter().filter_map(|family| self.metric(family, sink, now)) {
+                queue.push(collector, metric);
+            }
+        }
+        (self.last, self.last_read) = (families, now);
+    }
+
+    /// `None` if the family has no series.
+    fn metric(&self, family: &MetricFamily, sink: &MetricSink, now: u64) -> Option<Metric> {
+        let is_delta = match family.value {
+            MetricValue::Counter(_) => sink.counter_deltas,
+            MetricValue::Gauge(_) => false,
+            MetricValue::Durations(_) => sink.histogram_deltas,
+        };
+        let (start, aggregation_temporality) = match is_delta {
+            true => (self.last_read, AggregationTemporality::Delta.into()),
+            false => (self.started, AggregationTemporality::Cumulative.into()),
+        };
+        let previous = self.last.iter().find(|previous| is_delta && previous.name == family.name);
+        let value =
+            previous.map_or_else(|| family.value.clone(), |previous| family.value.since(&previous.value));
+        let data = match value {
+            MetricValue::Counter(series) => {
+                let data_points = number_points(series, start, now)?;
+                Data::Sum(Sum { data_points, aggregation_temporality, is_monotonic: true })
+            }
+            MetricValue::Gauge(series) => {
+                Data::Gauge(Gauge { data_points: number_points(series, start, now)? })
+            }
+            MetricValue::Durations(durations) => {
+                let data_points = vec![histogram_point(durations, start, now)];
+                Data::Histogram(Histogram { data_points, aggregation_temporality })
+            }
+        };
+        let description = family.help.to_owned();
+        Some(Metric { name: family.full_name(), description, data: Some(data), ..Metric::default() })
+    }
+}
+
+fn number_points(series: Vec<Series>, start: u64, now: u64) -> Option<Vec<NumberDataPoint>> {
+    let point = |(labels, value): Series| NumberDataPoint {
+        start_time_unix_nano: start,
+        time_unix_nano: now,
+        value: Some(Value::AsInt(i64::try_from(value).unwrap_or(i64::MAX))),
+        attributes: labels.into_iter().map(|(name, value)| attribute(name, value)).collect(),
+        ..NumberDataPoint::default()
+    };
+    (!series.is_empty()).then(|| series.into_iter().map(point).collect())
+}
+
+fn histogram_point(durations: Durations, start: u64, now: u64) -> HistogramDataPoint {
+    HistogramDataPoint {
+        start_time_unix_nano: start,
+        time_unix_nano: now,
+        count: durations.count(),
+        sum: Some(durations.seconds()),
+        bucket_counts: durations.buckets,
+        explicit_bounds: Durations::bounds().collect(),
+        ..HistogramDataPoint::default()
+    }
+}

@@ -1,0 +1,57 @@
+//! Tracing: a server span for each request, with a child span for each upstream attempt.
+
+mod context;
+mod tracer;
+
+use std::fmt::Display;
+use std::time::Instant;
+
+use portcullis_http1::RequestHead;
+
+pub(crate) use context::SpanContext;
+use context::TRACEPARENT;
+pub(crate) use tracer::Tracer;
+
+/// The spans of one request.
+pub struct Trace {
+    pub(crate) own: SpanContext,
+    /// The client's span, if it sent one.
+    parent: Option<u64>,
+    attempts: Vec<Attempt>,
+}
+
+struct Attempt {
+    span: u64,
+    endpoint: String,
+    started: Instant,
+    ended: Option<Instant>,
+    failure: Option<&'static str>,
+}
+
+impl Trace {
+    /// Starts the span of an attempt, with `random` as its ID, and propagates it in `traceparent`.
+    pub fn attempt_begins(&mut self, random: u64, endpoint: &dyn Display, head: &mut RequestHead) {
+        let span = random.max(1);
+        head.fields.set(TRACEPARENT, SpanContext { span, ..self.own }.to_string().as_bytes());
+        if self.parent.is_none() {
+            head.fields.remove(b"tracestate"); // invalid without a traceparent (Trace Context §4.2)
+        }
+        if self.own.sampled {
+            let endpoint = endpoint.to_string();
+            self.attempts.push(Attempt {
+                span,
+                endpoint,
+                started: Instant::now(),
+                ended: None,
+                failure: None,
+            });
+        }
+    }
+
+    /// Ends the current attempt's span, if there is one.
+    pub fn attempt_ends(&mut self, failure: Option<&'static str>) {
+        if let Some(attempt) = self.attempts.last_mut().filter(|attempt| attempt.ended.is_none()) {
+            (attempt.ended, attempt.failure) = (Some(Instant::now()), failure);
+        }
+    }
+}
