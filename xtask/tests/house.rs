@@ -34,6 +34,38 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
     // `wire` only for the deprecated re-exports.
     ("portcullis-xds", &["portcullis-model", "portcullis-routing", "portcullis-ads", "portcullis-wire"]),
+    (
+        "portcullis-controller",
+        &[
+            "portcullis-api",
+            "portcullis-cluster",
+            "portcullis-files",
+            "portcullis-fleet",
+            "portcullis-http1",
+            "portcullis-model",
+            "portcullis-proxy",
+            "portcullis-resolve",
+            "portcullis-store",
+            "portcullis-xds",
+        ],
+    ),
+    // `inspect` resolves with the controller's own engine definitions.
+    (
+        "portcullis-inspect",
+        &[
+            "portcullis-api",
+            "portcullis-cluster",
+            "portcullis-controller",
+            "portcullis-files",
+            "portcullis-fleet",
+            "portcullis-model",
+            "portcullis-proxy",
+            "portcullis-resolve",
+            "portcullis-routing",
+            "portcullis-store",
+            "portcullis-xds",
+        ],
+    ),
 ];
 
 /// Test-only crates.

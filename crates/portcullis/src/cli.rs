@@ -4,21 +4,11 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::check::Check;
-use crate::completions::Completions;
-use crate::controller::Controller;
-use crate::docs::Docs;
-use crate::drain::Drain;
-use crate::echo::Echo;
-use crate::envoy::Launch;
+use crate::commands::{
+    Check, Completions, Controller, Docs, Drain, Echo, Explain, Install, Launch, Proxy, Run, Status,
+    Translate, Version,
+};
 use crate::exit;
-use crate::explain::Explain;
-use crate::install::Install;
-use crate::proxy::Proxy;
-use crate::run::Run;
-use crate::status::Status;
-use crate::translate::Translate;
-use crate::version::Version;
 
 /// The Kubernetes Gateway API: decide what resources mean, and serve by them
 #[derive(Parser, Debug)]

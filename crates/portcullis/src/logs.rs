@@ -3,6 +3,8 @@
 mod streams;
 
 use clap::{Args, ValueEnum};
+use portcullis_controller::Failure;
+use portcullis_inspect::render::Paint;
 use portcullis_proxy::escape;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::LevelFilter;
@@ -13,8 +15,6 @@ use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 
 use self::streams::EventWriter;
 pub(crate) use self::streams::{flush, print, print_error};
-use crate::exit::Failure;
-use crate::render::Paint;
 
 /// What is logged and how.
 #[derive(Args, Debug)]

@@ -12,7 +12,7 @@ tests:
   tuning: crates/resolve/tests/cases/envoy_tuning.yaml
   backend tls: testing/e2e/tests/e2e/backend_tls_offered.rs
   fleets: crates/fleet/tests/objects/settings.yaml
-  options: crates/portcullis/src/data_plane/options.rs
+  options: crates/portcullis/src/options/data_plane.rs
   process: testing/e2e/tests/e2e/envoy_process.rs
   telemetry: testing/e2e/tests/e2e/envoy_telemetry.rs
   open telemetry: testing/e2e/tests/e2e/open_telemetry.rs

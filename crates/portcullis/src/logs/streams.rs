@@ -5,10 +5,10 @@ use std::io;
 use std::sync::OnceLock;
 use std::time::Instant;
 
+use portcullis_inspect::render::Paint;
 use portcullis_proxy::{Destination, LogWriter, escape};
 
 use crate::output;
-use crate::render::Paint;
 
 static STDERR: OnceLock<LogWriter> = OnceLock::new();
 static STDOUT: OnceLock<LogWriter> = OnceLock::new();

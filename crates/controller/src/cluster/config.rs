@@ -1,0 +1,77 @@
+//! The configuration of the cluster controller.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use portcullis_model::UpstreamScope;
+
+use super::Translation;
+
+/// Where the addresses of Gateways come from.
+#[derive(Debug)]
+pub struct AddressConfig {
+    /// The networks from which each Gateway is allocated its own address.
+    pub pool: Vec<IpNet>,
+    /// The Service whose addresses are published as those of the Gateways.
+    pub publish_service: Option<NamespacedName>,
+    /// The addresses of this node. If empty, they are taken from its default routes.
+    pub node: Vec<IpAddr>,
+}
+
+/// How fleets of proxies are deployed and configured.
+#[derive(Debug)]
+pub struct FleetConfig {
+    /// The engine of the proxies.
+    pub engine: Translation,
+    /// The addresses that backends may have.
+    pub upstreams: UpstreamScope,
+    /// Where the xDS server listens.
+    pub listen: SocketAddr,
+    /// Host and port at which proxies reach the xDS server.
+    pub advertised: (String, u16),
+    /// The Secret that holds the CA for mTLS between controllers and proxies.
+    pub ca_secret: NamespacedName,
+    /// How long a new CA is trusted before it signs certificates.
+    pub ca_overlap: Duration,
+    /// A directory with `ca.crt`, `tls.crt` and `tls.key`, used instead of `ca_secret`.
+    pub certificates: Option<PathBuf>,
+    /// The default Envoy image.
+    pub envoy_image: String,
+    /// The Portcullis image.
+    pub image: String,
+    /// Extra arguments for native proxies.
+    pub proxy_args: Vec<String>,
+}
+
+/// A namespaced name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamespacedName {
+    /// The namespace.
+    pub namespace: String,
+    /// The name.
+    pub name: String,
+}
+
+impl NamespacedName {
+    /// A name in the pod's namespace.
+    pub fn here(name: &str) -> Self {
+        let namespace = std::env::var("POD_NAMESPACE").unwrap_or_else(|_| "portcullis".to_owned());
+        Self { namespace, name: name.to_owned() }
+    }
+}
+
+impl FromStr for NamespacedName {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.split_once('/') {
+            Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains('/') => {
+                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
+            }
+            _ => Err("expected NAMESPACE/NAME".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Fleets of proxies: each gets what is its own, over connections whose both ends show a certificate.
+
+mod acks;
+mod certificates;
+mod objects;
+mod peer_nacks;
+mod server_tls;
+mod translation;
+
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use portcullis_cluster::{Client, FleetStatus, ManagedSecret};
+use portcullis_fleet::identity;
+use portcullis_model::{Model, Origin, Ports};
+use portcullis_store::Change;
+use portcullis_xds::{Audience, Event, Server};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep_until;
+
+use super::FleetConfig;
+use crate::Failure;
+use crate::envoy::log_refusal;
+use crate::nacks::{Complaints, Refusals, object};
+use crate::reconciler::DataPlane;
+pub(super) use acks::ABSENCE;
+use acks::Heard;
+pub(super) use objects::Objects;
+use peer_nacks::Hearsay;
+use server_tls::{Keeper, Trust};
+use translation::Translating;
+pub use translation::Translation;
+
+/// What fleets are served by.
+pub(super) struct Fleets {
+    server: Server,
+    translation: Translation,
+    state: Arc<Mutex<State>>,
+    /// Rung when somebody may be awaited for a shorter time than before.
+    awaited: Arc<Notify>,
+}
+
+struct State {
+    fleets: HashMap<Origin, Served>,
+    heard: Heard,
+    refusals: Refusals,
+    /// What the proxies of this controller refuse, for other controllers.
+    refused_here: watch::Sender<Complaints>,
+    changes: UnboundedSender<Vec<Change>>,
+}
+
+/// What was published for a fleet, and from what.
+struct Served {
+    name: Arc<str>,
+    translating: Translating,
+    ports: Arc<Ports>,
+    model: Arc<Model>,
+}
+
+impl Fleets {
+    /// Begins with nothing to serve; what proxies say comes by the receiver.
+    pub(super) fn new(translation: Translation) -> (Arc<Self>, UnboundedReceiver<Vec<Change>>) {
+        let (server, events) = Server::new();
+        let (changes, receiver) = unbounded_channel();
+        let state = State {
+            fleets: HashMap::new(),
+            heard: Heard::new(Instant::now()),
+            refusals: Refusals::default(),
+            refused_here: watch::Sender::default(),
+            changes,
+        };
+        let state = Arc::new(Mutex::new(state));
+        let awaited = Arc::new(Notify::new());
+        tokio::spawn(listen(events, Arc::clone(&state), Arc::clone(&awaited)));
+        (Arc::new(Self { server, translation, state, awaited }), receiver)
+    }
+
+    /// Takes proxies, as soon as it is known whom to trust, and keeps what their fleets are made of: in pods, they are told
+    /// `told_on` as well.
+    pub(super) async fn serve(
+        &self,
+        config: &FleetConfig,
+        controllers: Vec<Arc<str>>,
+        client: Client,
+        leading: watch::Receiver<bool>,
+    ) -> Result<Objects, Failure> {
+        let trust = match &config.certificates {
+            Some(folder) => server_tls::follow_files(folder)?,
+            None => {
+                let secret = &config.ca_secret;
+                let secret = ManagedSecret::new(client.clone(), &secret.namespace, &secret.name);
+                Keeper::start(secret, leading.clone(), config.ca_overlap)
+            }
+        };
+        let address = config.listen;
+        let listener = TcpListener::bind(address).await.map_err(|error| {
+            Failure::new(format!("cannot listen on {address}: {error}"))
+                .hint("choose another address with --xds-listen")
+        })?;
+        tracing::info!(%address, "proxies are served");
+        tokio::spawn(serve(self.server.clone(), listener, trust.clone()));
+
+        Ok(Objects::start(config, controllers, client, leading, trust))
+    }
+
+    /// Tells other controllers what proxies refuse here, and hears the same of them.
+    pub(super) fn share_refusals(
+        self: &Arc<Self>,
+        config: &FleetConfig,
+        client: Client,
+        identity: String,
+        leading: watch::Receiver<bool>,
+    ) {
+        let beside = &config.ca_secret;
+        let secret = ManagedSecret::new(client, &beside.namespace, &format!("{}-refusals", beside.name));
+        let hearsay = Hearsay { secret, identity, leading, here: self.state().refused_here.subscribe() };
+        let fleets = Arc::clone(self);
+        tokio::spawn(hearsay.run(move |elsewhere| {
+            let mut state = fleets.state();
+            let changes = state.refusals.hear_of(elsewhere);
+            state.tell(changes);
+        }));
+    }
+
+    /// Takes note of what is seen of a fleet; says what is told otherwise than before.
+    pub(super) fn see(&self, news: &FleetStatus) -> Vec<Change> {
+        let mut state = self.state();
+        let told = state.heard.see(&identity::name(&news.fleet), news.awaits.as_ref(), Instant::now());
+        self.awaited.notify_one();
+        std::iter::once(objects::reached(news)).chain(told).collect()
+    }
+
+    /// Lets go of all proxies, which serve on with what they have.
+    pub(super) fn close(&self) {
+        self.server.close();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // A panic half-way leaves the snapshot before, which the next model replaces.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Proxies whose connections cannot be taken yet find nobody, and try again.
+async fn serve(server: Server, listener: TcpListener, mut trust: Trust) {
+    let Ok(Some(first)) = trust.wait_for(Option::is_some).await.map(|trusted| trusted.clone()) else {
+        return;
+    };
+    let (tell, tls) = watch::channel(Arc::clone(&first.server));
+    let follow = async move {
+        while trust.changed().await.is_ok() {
+            if let Some(trusted) = &*trust.borrow_and_update() {
+                tell.send_replace(Arc::clone(&trusted.server));
+            }
+        }
+        pending::<()>().await; // what is trusted last stays so
+    };
+    tokio::select! {
+        served = server.serve_tls(listener, tls, server_tls::authoriser()) => if let Err(error) = served {
+            tracing::error!("{error}");
+        },
+        () = follow => {}
+    }
+}
+
+impl DataPlane for Fleets {
+    fn apply(&self, model: &Arc<Model>) {
+        let mut state = self.state();
+        let now = Instant::now();
+        let mut changes = Vec::new();
+        let gone: Vec<Origin> =
+            state.fleets.keys().filter(|fleet| !model.fleets.contains_key(*fleet)).cloned().collect();
+        for fleet in gone {
+            let Some(served) = state.fleets.remove(&fleet) else { continue };
+            // Its proxies keep what they have until whoever runs them ends them.
+            self.server.withdraw(&Audience::Cluster(Arc::clone(&served.name)));
+            changes.extend(state.heard.withdraw(&served.name));
+            changes.extend(state.refusals.publish(Some(&served.name), None));
+            changes.extend(state.refusals.limit(&served.name, Vec::new()));
+        }
+        for (fleet, ports) in model.fleets.iter() {
+            changes.extend(self.publish(&mut state, fleet, ports, model, now));
+        }
+        self.awaited.notify_one();
+        state.tell(changes);
+    }
+}
+
+impl Fleets {
+    /// Publishes what a fleet is to have, unless that cannot be anything else than before.
+    fn publish(
+        &self,
+        state: &mut State,
+        fleet: &Origin,
+        ports: &Arc<Ports>,
+        model: &Arc<Model>,
+        now: Instant,
+    ) -> Vec<Change> {
+        let (Some(own), Some(owner)) = (model.of_fleet(fleet), object(fleet)) else { return Vec::new() };
+        let served = state.fleets.entry(fleet.clone());
+        let mut is_new = false;
+        let served = served.or_insert_with(|| {
+            is_new = true;
+            Served {
+                name: identity::name(&owner).into(),
+                translating: self.translation.begin(),
+                ports: Arc::clone(ports),
+                model: Arc::clone(model),
+            }
+        });
+        let same = served.ports == *ports
+            && Arc::ptr_eq(&served.model.clusters, &model.clusters)
+            && Arc::ptr_eq(&served.model.endpoints, &model.endpoints);
+        if same && !is_new {
+            return Vec::new();
+        }
+        (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
+        let over_limit = served.translating.over_limit(&own);
+        let snapshot = Arc::new(served.translating.update(&Arc::new(own)));
+        let name = Arc::clone(&served.name);
+        let audience = Audience::Cluster(Arc::clone(&name));
+        let generation = self.server.publish(audience, Arc::clone(&snapshot));
+        let mut changes = state.refusals.publish(Some(&name), Some(&snapshot));
+        changes.extend(state.refusals.limit(&name, over_limit));
+        changes.extend(state.heard.publish((&name, &owner), (generation, &snapshot), now));
+        changes
+    }
+}
+
+impl State {
+    fn hear(&mut self, event: &Event) {
+        log_refusal(event);
+        let mut changes = self.heard.hear(event, Instant::now());
+        changes.extend(self.refusals.hear(event));
+        self.tell(changes);
+    }
+
+    /// Nobody may be interested any more.
+    fn tell(&self, changes: Vec<Change>) {
+        let here = self.refusals.here();
+        if *self.refused_here.borrow() != here {
+            self.refused_here.send_replace(here);
+        }
+        if !changes.is_empty() {
+            let _ = self.changes.send(changes);
+        }
+    }
+}
+
+/// Makes changes of what proxies say, and of that they do not come.
+async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, awaited: Arc<Notify>) {
+    let locked = || state.lock().unwrap_or_else(PoisonError::into_inner);
+    loop {
+        let next = locked().heard.next();
+        tokio::select! {
+            event = events.recv() => match event {
+                Some(event) => locked().hear(&event),
+                None => return,
+            },
+            () = awaited.notified() => {}
+            () = until(next) => {
+                let mut state = locked();
+                let changes = state.heard.late(Instant::now());
+                state.tell(changes);
+            }
+        }
+    }
+}
+
+async fn until(next: Option<Instant>) {
+    match next {
+        Some(next) => sleep_until(next.into()).await,
+        None => pending().await,
+    }
+}

@@ -1,0 +1,95 @@
+//! The Secrets by which the Envoys of fleets prove whose they are.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use portcullis_cluster::{Client, ManagedSecret, ObservedSecret};
+use portcullis_fleet::authority::{Authority, Issued};
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::server_tls::Trust;
+
+/// How often it is looked whether one has to be renewed.
+const INTERVAL: Duration = Duration::from_secs(600);
+/// The same after something went wrong.
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// The metadata of each fleet's Secret, by what the fleet is called.
+pub(super) type Wanted = BTreeMap<String, Value>;
+
+/// Writes them, while this controller leads.
+pub(super) struct Certificates {
+    client: Client,
+    trust: Trust,
+    leading: watch::Receiver<bool>,
+    wanted: watch::Receiver<Arc<Wanted>>,
+    /// What Secrets were found to hold, by what the fleet is called.
+    known: BTreeMap<String, (Value, Issued)>,
+}
+
+impl Certificates {
+    /// Starts on the current runtime; who sends says which there are to be.
+    pub(super) fn start(
+        client: Client,
+        trust: Trust,
+        leading: watch::Receiver<bool>,
+    ) -> watch::Sender<Arc<Wanted>> {
+        let (want, wanted) = watch::channel(Arc::default());
+        tokio::spawn(Self { client, trust, leading, wanted, known: BTreeMap::new() }.run());
+        want
+    }
+
+    async fn run(mut self) {
+        loop {
+            let wanted = Arc::clone(&self.wanted.borrow_and_update());
+            let trusted = self.trust.borrow_and_update().clone();
+            let authority = trusted.as_ref().and_then(|trusted| trusted.authority.as_ref());
+            let mut pause = INTERVAL;
+            self.known.retain(|fleet, (metadata, _)| wanted.get(fleet) == Some(metadata));
+            if let Some(authority) = authority.filter(|_| *self.leading.borrow_and_update()) {
+                for (fleet, metadata) in wanted.iter() {
+                    if let Err(problem) = self.issue(authority, fleet, metadata).await {
+                        tracing::warn!(fleet, "the certificate of a fleet is not written: {problem}");
+                        pause = PAUSE;
+                    }
+                }
+            }
+            tokio::select! {
+                changed = self.wanted.changed() => if changed.is_err() { return },
+                changed = self.trust.changed() => if changed.is_err() { return },
+                changed = self.leading.changed() => if changed.is_err() { return },
+                // Somebody may have taken one away.
+                () = sleep(pause) => self.known.clear(),
+            }
+        }
+    }
+
+    /// Has a fleet's Secret hold what it should.
+    async fn issue(&mut self, authority: &Authority, fleet: &str, metadata: &Value) -> Result<(), String> {
+        let now = SystemTime::now();
+        let known = self.known.get(fleet).map(|(_, issued)| issued.clone());
+        let still =
+            |has: &Issued| authority.for_fleet(fleet, Some(has.clone()), now).is_ok_and(|one| one == *has);
+        if known.as_ref().is_some_and(still) {
+            return Ok(());
+        }
+        let secret =
+            ManagedSecret::owned(self.client.clone(), metadata).map_err(|error| error.to_string())?;
+        let held = secret.read().await?;
+        let has = held.as_ref().and_then(issued);
+        let issued = authority.for_fleet(fleet, has.clone(), now).map_err(|error| error.to_string())?;
+        if has.as_ref() != Some(&issued) {
+            secret.write(held.as_ref(), &issued.data()).await?;
+        }
+        self.known.insert(fleet.to_owned(), (metadata.clone(), issued));
+        Ok(())
+    }
+}
+
+fn issued(held: &ObservedSecret) -> Option<Issued> {
+    let mut data = held.data();
+    Issued::read(|name| data.remove(name).and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(())).ok()
+}

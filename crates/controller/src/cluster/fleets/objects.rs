@@ -1,0 +1,212 @@
+//! What fleets are made of in the cluster.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetStatus, FleetWriter};
+use portcullis_fleet::bootstrap::{Bootstrap, Certified, Discovery, MetricSink, Metrics};
+use portcullis_fleet::cluster::{
+    self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, Program, STATE_FOLDER, Supply,
+};
+use portcullis_fleet::{host, identity};
+use portcullis_store::{Change, ChangeSet, Report, ReportKey};
+use portcullis_xds::Settings;
+use tokio::sync::watch;
+
+use super::certificates::{Certificates, Wanted};
+use super::server_tls::Trust;
+use super::{FleetConfig, Translation};
+use crate::cluster::gateways::is_accepted;
+use crate::envoy::metric_sinks;
+use crate::reconciler::Control;
+
+/// What says which fleets there are, and what they are made of.
+const FLEETS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
+/// What says where metrics are sent, which Envoys know from their start on.
+const COLLECTORS: [Kind; 5] =
+    [Kind::Service, Kind::Backend, Kind::ReferenceGrant, Kind::BackendTlsPolicy, Kind::ConfigMap];
+
+/// Keeps what fleets are made of.
+pub(in crate::cluster) struct Objects {
+    writer: FleetWriter,
+    certificates: watch::Sender<Arc<Wanted>>,
+    controllers: Vec<Arc<str>>,
+    namespace: String,
+    supplies: Supplies,
+    /// Whether any EnvoyProxy asks for it.
+    sends_metrics: Cell<bool>,
+}
+
+/// What all fleets are given.
+struct Supplies {
+    engine: Translation,
+    image: String,
+    own_image: String,
+    host: String,
+    port: u16,
+    /// What our own proxies are told as well.
+    told_on: Vec<String>,
+    /// What Envoys are told beside the model.
+    settings: Settings,
+}
+
+impl Objects {
+    pub(super) fn start(
+        config: &FleetConfig,
+        controllers: Vec<Arc<str>>,
+        client: Client,
+        leading: watch::Receiver<bool>,
+        trust: Trust,
+    ) -> Self {
+        let certificates = Certificates::start(client.clone(), trust, leading.clone());
+        let controller = controllers.first().cloned().unwrap_or_default();
+        let writer = FleetWriter::start(client, controller, leading);
+        let (namespace, supplies) = (config.ca_secret.namespace.clone(), Supplies::new(config));
+        Self { writer, certificates, controllers, namespace, supplies, sends_metrics: Cell::new(false) }
+    }
+
+    /// Whether changes can make a difference.
+    pub(in crate::cluster) fn is_touched_by(&self, changes: &ChangeSet) -> bool {
+        let is_of = |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
+        is_of(&FLEETS)
+            || self.sends_metrics.get() && is_of(&COLLECTORS)
+            || changes.reports.iter().any(|report| matches!(report, ReportKey::Refused(_)))
+    }
+
+    /// Says what there shall be.
+    pub(in crate::cluster) fn update(&self, control: &Control) {
+        let accepted = |set: &ObjectKey| is_accepted(control, set);
+        self.sends_metrics.set(false);
+        let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
+        let governed = |gateway: &ObjectKey| {
+            let governance = control.governance(gateway)?;
+            if governance.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
+                self.sends_metrics.set(true);
+            }
+            let told = metric_sinks::of(&governance.metric_collectors, &self.supplies.settings);
+            sinks.borrow_mut().insert(governance.fleet.clone(), told);
+            let settings =
+                governance.settings.map_or_else(EffectiveEnvoyProxy::Unusable, EffectiveEnvoyProxy::By);
+            Some((governance.fleet, settings))
+        };
+        let fleets = portcullis_cluster::FleetInputs {
+            store: control.store(),
+            controllers: &self.controllers,
+            accepted: &accepted,
+            governed: &governed,
+            namespace: &self.namespace,
+        };
+        let wanted = RefCell::new(Wanted::new());
+        let demands = fleets.desired(&|fleet| {
+            let supply = self.supplies.of(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
+            wanted.borrow_mut().insert(identity::name(&fleet.owner), fleet.metadata(&supply.certificates));
+            supply
+        });
+        self.writer.set_desired(demands);
+        let wanted = wanted.into_inner();
+        self.certificates.send_if_modified(|before| {
+            let is_new = **before != wanted;
+            if is_new {
+                *before = Arc::new(wanted);
+            }
+            is_new
+        });
+    }
+
+    /// What is seen of a fleet next.
+    pub(in crate::cluster) async fn news(&mut self) -> FleetStatus {
+        self.writer.next_status().await
+    }
+}
+
+fn sends_metrics(settings: &EnvoyProxySpec) -> bool {
+    let metrics = settings.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
+    metrics.is_some_and(|metrics| !metrics.sinks.is_empty())
+}
+
+/// Where a fleet is reached, as a change.
+pub(super) fn reached(news: &FleetStatus) -> Change {
+    match &news.addresses {
+        Some(addresses) => Change::Report(Report::FleetAddresses(news.fleet.clone(), Arc::clone(addresses))),
+        None => Change::Retract(ReportKey::FleetAddresses(news.fleet.clone())),
+    }
+}
+
+impl Supplies {
+    fn new(config: &FleetConfig) -> Self {
+        let (host, port) = config.advertised.clone();
+        Self {
+            engine: config.engine.clone(),
+            image: config.envoy_image.clone(),
+            own_image: config.image.clone(),
+            host,
+            port,
+            told_on: config.proxy_args.clone(),
+            settings: config.engine.settings(),
+        }
+    }
+
+    fn of(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> Supply {
+        let program = match self.engine {
+            Translation::Envoy(_) => Program::Envoy(self.envoy(fleet, sinks)),
+            Translation::Native => Program::Native(self.native(fleet)),
+        };
+        Supply { program, certificates: format!("{}-xds", fleet.name()) }
+    }
+
+    fn native(&self, fleet: &Fleet) -> cluster::Native {
+        let host = match self.host.contains(':') {
+            true => format!("[{}]", self.host),
+            false => self.host.clone(),
+        };
+        let said = [
+            ("--controller", format!("{host}:{}", self.port)),
+            ("--certificates", CERTIFICATES.to_owned()),
+            ("--node-id", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned()),
+            ("--cluster", identity::name(&fleet.owner)),
+            ("--state-dir", STATE_FOLDER.to_owned()),
+            ("--admin", format!("0.0.0.0:{}", fleet.observed_port())),
+            ("--node", "$(NODE_NAME)".to_owned()),
+        ];
+        let said = said.into_iter().map(|(name, value)| format!("{name}={value}"));
+        let arguments = std::iter::once("proxy".to_owned()).chain(said).chain(self.told_on.iter().cloned());
+        cluster::Native { image: self.own_image.clone(), arguments: arguments.collect() }
+    }
+
+    fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
+        let certified = Certified {
+            host: self.host.clone(),
+            port: self.port,
+            certificates: CERTIFICATES.into(),
+            files: BOOTSTRAP_FOLDER.into(),
+        };
+        let files = certified.files().into_iter().map(|(name, json)| (name, json.to_string()));
+        let files: BTreeMap<&'static str, String> = files.collect();
+        let bootstrap = Bootstrap {
+            node: None,
+            admin: ADMIN_SOCKET.into(),
+            discovery: Discovery::Certified(certified),
+            max_connections: host::MAX_CONNECTIONS,
+            observed_at: Some(([0, 0, 0, 0], fleet.observed_port()).into()),
+            metrics: Metrics { sinks, ..Metrics::of(fleet.settings.as_deref()) },
+            runtime: serde_json::Map::new(),
+        };
+        let bootstrap = bootstrap.json();
+        let wanted = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
+        // One that cannot be is refused on its EnvoyProxy, and then governs nobody.
+        let changed = wanted.and_then(|wanted| crate::envoy::bootstrap::changed(&bootstrap, wanted).ok());
+        cluster::Envoy {
+            image: self.image.clone(),
+            own_image: self.own_image.clone(),
+            bootstrap: changed.unwrap_or(bootstrap).to_string(),
+            files,
+            cluster: identity::name(&fleet.owner),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

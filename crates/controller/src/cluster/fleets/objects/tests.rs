@@ -1,0 +1,164 @@
+//! What EnvoyProxies say of telemetry: the Envoys of a fleet are told what that of `run --envoy` is, and what they know from
+//! their start on comes with new pods.
+
+use std::sync::Arc;
+
+use portcullis_model::{Model, UpstreamScope};
+use portcullis_resolve::{Engine, Resolver, process_metric_collectors, process_settings};
+use portcullis_store::Store;
+use portcullis_xds::{BootstrapChange, ResourceType, Translator, changed_bootstrap};
+use serde_json::Value;
+
+use super::*;
+use crate::envoy::bootstrap;
+
+/// A Gateway all of whose telemetry an EnvoyProxy chooses.
+const OBJECTS: &str = include_str!("telemetry.yaml");
+
+struct Offline {
+    store: Store,
+    resolver: Resolver,
+}
+
+fn offline(engine: Engine, objects: &str) -> Offline {
+    let mut loaded = portcullis_files::read("all.yaml".as_ref(), objects.as_bytes());
+    assert!(loaded.diagnostics.is_empty(), "{:?}", loaded.diagnostics);
+    let mut store = Store::new();
+    store.apply(loaded.take_changes());
+    Offline { resolver: Resolver::new(engine.assuming_bound(), &store), store }
+}
+
+fn in_fleets(objects: &str) -> Offline {
+    offline(bootstrap::judging(Engine::envoy_fleets(UpstreamScope::Anywhere)), objects)
+}
+
+fn gateway() -> ObjectKey {
+    ObjectKey::new(Kind::Gateway, "default", "web")
+}
+
+/// The one listener of a model, and its clusters, as Envoys get them.
+fn translated(model: Model) -> (Value, Value) {
+    let mut translator = Translator::new(Settings::default());
+    let snapshot = translator.update(&Arc::new(model)).clone();
+    let all = |kind| snapshot.of(kind).map(|resource| resource.json().unwrap()).collect::<Vec<Value>>();
+    let listeners = all(ResourceType::Listener);
+    assert_eq!(listeners.len(), 1);
+    (listeners[0].clone(), all(ResourceType::Cluster).into())
+}
+
+#[test]
+fn the_listeners_of_a_fleet_tell_what_those_of_a_host_tell() {
+    let run = offline(bootstrap::engine(), OBJECTS);
+    let fleets = in_fleets(OBJECTS);
+    let (host, host_clusters) = translated(Model::clone(&run.resolver.resolved().model));
+    let model = &fleets.resolver.resolved().model;
+    let origin = model.fleets.keys().next().unwrap();
+    let (fleet, clusters) = translated(model.of_fleet(origin).unwrap());
+    assert_eq!(fleet["access_log"], host["access_log"]);
+    assert!(fleet["access_log"].to_string().contains("/tmp/connections"), "{fleet}");
+    let manager = |listener: &Value| listener["filter_chains"][0]["filters"][0]["typed_config"].clone();
+    let (fleet, host) = (manager(&fleet), manager(&host));
+    for (part, said) in [
+        ("access_log", "envoy.access_loggers.open_telemetry"),
+        ("tracing", "http2:Service/default/otel:4317"),
+        ("request_id_extension", "pack_trace_reason"),
+        ("http_filters", "envoy.filters.http.grpc_stats"),
+    ] {
+        assert_eq!(fleet[part], host[part]);
+        assert!(fleet[part].to_string().contains(said), "{part}: {fleet:#}");
+    }
+    assert_eq!(clusters, host_clusters);
+    assert!(clusters.to_string().contains("per_endpoint_stats"), "{clusters:#}");
+}
+
+fn supplies() -> Supplies {
+    Supplies {
+        engine: Translation::Envoy(Settings::default()),
+        image: "envoy:1".to_owned(),
+        own_image: "portcullis:1".to_owned(),
+        host: "portcullis-xds".to_owned(),
+        port: 18_000,
+        told_on: Vec::new(),
+        settings: Settings::default(),
+    }
+}
+
+/// The Deployment of the fleet of these objects, and the bootstrap of its Envoys.
+fn made(objects: &str) -> (Value, Value) {
+    let offline = in_fleets(objects);
+    let governance = offline.resolver.governance(&offline.store, &gateway()).unwrap();
+    let fleet = Fleet {
+        owner: gateway(),
+        uid: "1".into(),
+        class: "any".into(),
+        namespace: "default".into(),
+        labels: BTreeMap::new(),
+        annotations: BTreeMap::new(),
+        addresses: Vec::new(),
+        ports: [].into(),
+        settings: governance.settings.unwrap(),
+    };
+    let sinks = metric_sinks::of(&governance.metric_collectors, &Settings::default());
+    let supply = supplies().of(&fleet, sinks);
+    let Program::Envoy(envoy) = &supply.program else { panic!("{supply:?}") };
+    let bootstrap = serde_json::from_str(&envoy.bootstrap).unwrap();
+    let manifests = cluster::objects(&fleet, &supply).unwrap();
+    let deployment = manifests.into_iter().find(|manifest| manifest.resource.kind() == "Deployment");
+    (deployment.unwrap().body, bootstrap)
+}
+
+/// A part of a bootstrap that is of metrics: which there are, how they are told, and where they are sent.
+fn of_metrics(bootstrap: &Value) -> [Value; 4] {
+    let named = |list: &Value, name: &str| {
+        list.as_array().into_iter().flatten().find(|one| one["name"] == name).cloned().unwrap_or_default()
+    };
+    let resources = &bootstrap["static_resources"];
+    let observed = named(&resources["listeners"], "portcullis_observed");
+    [
+        bootstrap["stats_config"].clone(),
+        observed["filter_chains"][0]["filters"][0]["typed_config"]["http_filters"].clone(),
+        bootstrap["stats_sinks"].clone(),
+        named(&resources["clusters"], "portcullis_metrics_0"),
+    ]
+}
+
+#[test]
+fn the_bootstrap_of_a_fleet_says_of_metrics_what_that_of_a_host_says() {
+    let run = offline(bootstrap::engine(), OBJECTS);
+    let settings = process_settings(&run.store, &bootstrap::engine());
+    let collectors = process_metric_collectors(&run.store, &bootstrap::engine());
+    let sinks = metric_sinks::of(&collectors, &Settings::default());
+    let host = of_metrics(&bootstrap::started_with(settings.as_deref(), sinks).unwrap());
+    let (_, fleet) = made(OBJECTS);
+    let fleet = of_metrics(&changed_bootstrap(&fleet, &BootstrapChange::Patch(Vec::new())).unwrap());
+    assert_eq!(fleet, host);
+    for (part, said) in
+        fleet.iter().zip(["http.", "gzip", "portcullis_metrics_0", "Service/default/otel:4317"])
+    {
+        assert!(part.to_string().contains(said), "{said} is not in {part:#}");
+    }
+}
+
+/// What Envoy reads once comes with new pods; what it is told while it runs does not.
+#[test]
+fn what_envoys_know_from_their_start_comes_with_new_pods() {
+    let digest = |objects: &str| {
+        let annotations = made(objects).0["spec"]["template"]["metadata"]["annotations"].clone();
+        annotations["portcullis.dev/bootstrap"].as_str().unwrap().to_owned()
+    };
+    let before = digest(OBJECTS);
+    for (old, new) in [
+        ("value: http.", "value: cluster."),
+        ("type: Gzip", "type: Zstd"),
+        ("4317}]}}]\n---", "4317}], reportCountersAsDeltas: true}}]\n---"),
+        ("{name: otel, namespace", "{name: other, namespace"),
+        ("  telemetry:\n", "  bootstrap: {type: Merge, value: 'stats_flush_interval: 3s'}\n  telemetry:\n"),
+    ] {
+        assert_ne!(OBJECTS.replace(old, new), OBJECTS, "{old}");
+        assert_ne!(digest(&OBJECTS.replace(old, new)), before, "{new}");
+    }
+    for (old, new) in [("samplingRate: 10", "samplingRate: 20"), ("tracing: Pack", "tracing: Sample")] {
+        assert_ne!(OBJECTS.replace(old, new), OBJECTS, "{old}");
+        assert_eq!(digest(&OBJECTS.replace(old, new)), before, "{new}");
+    }
+}

@@ -1,0 +1,68 @@
+//! What EnvoyProxies make of Envoy's bootstrap.
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::bootstrap::{Bootstrap, BootstrapType, JsonPatch};
+use portcullis_fleet::bootstrap::{MetricSink, Metrics};
+use portcullis_fleet::host::Options;
+use portcullis_resolve::{BootstrapJudge, Engine};
+use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
+use serde_json::Value;
+
+/// Envoy, serving objects from files.
+pub fn engine() -> Engine {
+    judging(Engine::envoy_from_files())
+}
+
+/// The same engine, where an EnvoyProxy whose bootstrap cannot be is refused.
+pub fn judging(engine: Engine) -> Engine {
+    engine.judging_bootstraps(BootstrapJudge(|wanted| changed(&usual(), wanted).map(drop)))
+}
+
+/// The bootstrap of an Envoy that nothing is said of.
+fn usual() -> Value {
+    Options::new("local", "local", "").usual_bootstrap()
+}
+
+/// What an Envoy is started with that these settings govern, with Envoy's own names of fields.
+pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, String> {
+    let mut options = Options::new("local", "local", "");
+    options.metrics = Metrics { sinks, ..Metrics::of(settings) };
+    let usual = options.usual_bootstrap();
+    match settings.and_then(|settings| settings.bootstrap.as_ref()) {
+        Some(wanted) => changed(&usual, wanted),
+        None => {
+            changed_bootstrap(&usual, &BootstrapChange::Patch(Vec::new())).map_err(|error| error.to_string())
+        }
+    }
+}
+
+/// A bootstrap after the change that an EnvoyProxy wants.
+pub(crate) fn changed(default: &Value, wanted: &Bootstrap) -> Result<Value, String> {
+    changed_bootstrap(default, &change(wanted)?).map_err(|error| error.to_string())
+}
+
+fn change(wanted: &Bootstrap) -> Result<BootstrapChange, String> {
+    let value = || {
+        let text = wanted.value.as_deref().ok_or("value is missing")?;
+        serde_saphyr::from_str(text).map_err(|error| format!("value is no YAML: {error}"))
+    };
+    match &wanted.bootstrap_type {
+        None | Some(BootstrapType::Replace) => value().map(BootstrapChange::Replace),
+        Some(BootstrapType::Merge) => value().map(BootstrapChange::Merge),
+        Some(BootstrapType::JsonPatch) => {
+            Ok(BootstrapChange::Patch(wanted.json_patches.iter().map(operation).collect()))
+        }
+        Some(BootstrapType::Other(other)) => Err(format!("type {other:?} is none")),
+    }
+}
+
+fn operation(patch: &JsonPatch) -> PatchOperation {
+    let text = |field: &Option<std::sync::Arc<str>>| field.as_deref().map(str::to_owned);
+    PatchOperation {
+        op: patch.op.as_str().to_owned(),
+        path: text(&patch.path),
+        json_path: text(&patch.json_path),
+        from: text(&patch.from),
+        value: patch.value.clone(),
+    }
+}

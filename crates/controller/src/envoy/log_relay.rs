@@ -1,0 +1,161 @@
+//! Logs of the local Envoy that go to a pipe, a FIFO or a device.
+//!
+//! Envoy opens and writes these with blocking calls: a FIFO without a reader stops its main thread, and with it every reload, and a
+//! full pipe stops all its logs while their buffers grow. So it is given a private FIFO in their place, which is always read, and
+//! its lines go on through a [`LogWriter`], which drops what it cannot write.
+
+use std::collections::HashMap;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use portcullis_model::{AccessLog, Listener, ListenerId, Model, Port};
+use portcullis_proxy::{Destination, LogWriter};
+use rustix::fs::{CWD, Mode, mkfifoat};
+use tempfile::TempDir;
+
+/// The most bytes that wait to be written to one destination.
+pub const QUEUE_BYTES: usize = 16 << 20;
+
+/// Where a log goes that cannot be relayed.
+const NOWHERE: &str = "/dev/null";
+
+/// The relays of one Envoy. Each lasts as long as this does, for Envoy never closes a log.
+#[derive(Default)]
+pub(crate) struct LogRelays {
+    by_path: HashMap<Arc<str>, Relay>,
+    /// The listeners of the last model, each with what stands in its place: one that stays the same allocation is not
+    /// translated again.
+    listeners: HashMap<ListenerId, (Arc<Listener>, Arc<Listener>)>,
+}
+
+struct Relay {
+    /// The FIFO that Envoy writes to.
+    fifo: Arc<str>,
+    /// Keeps the reader from the end of the FIFO while no Envoy has it open.
+    open: File,
+    reader: JoinHandle<()>,
+    _folder: TempDir,
+}
+
+impl LogRelays {
+    /// A model in which the access logs that may block go to relays.
+    pub(crate) fn model(&mut self, model: &Arc<Model>) -> Arc<Model> {
+        let all = || model.ports.values().flat_map(|port| &port.listeners);
+        let mut before = std::mem::take(&mut self.listeners);
+        for listener in all().filter(|listener| !listener.access_logs.is_empty()) {
+            if !self.listeners.contains_key(&listener.id) {
+                let known = before.remove(&listener.id).filter(|(known, _)| Arc::ptr_eq(known, listener));
+                let made = known.unwrap_or_else(|| (Arc::clone(listener), self.listener(listener)));
+                self.listeners.insert(listener.id.clone(), made);
+            }
+        }
+        if self.by_path.is_empty() && self.listeners.values().all(|(one, other)| Arc::ptr_eq(one, other)) {
+            return Arc::clone(model);
+        }
+        let replaced = |listener: &Arc<Listener>| {
+            Arc::clone(self.listeners.get(&listener.id).map_or(listener, |(_, replaced)| replaced))
+        };
+        let port = |port: &Port| Arc::new(Port { listeners: port.listeners.iter().map(replaced).collect() });
+        let ports = model.ports.iter().map(|(address, one)| (*address, port(one))).collect();
+        Arc::new(Model { ports, ..Model::clone(model) })
+    }
+
+    fn listener(&mut self, listener: &Arc<Listener>) -> Arc<Listener> {
+        let mut relayed = |log: &AccessLog| AccessLog {
+            files: log.files.iter().map(|path| self.path(path)).collect(),
+            ..log.clone()
+        };
+        let access_logs: Arc<[AccessLog]> = listener.access_logs.iter().map(&mut relayed).collect();
+        match access_logs == listener.access_logs {
+            true => Arc::clone(listener),
+            false => Arc::new(Listener { access_logs, ..Listener::clone(listener) }),
+        }
+    }
+
+    /// Envoy's arguments, in which the file of its own log is one that it can open without waiting.
+    pub(crate) fn arguments(&mut self, arguments: &[Arc<str>]) -> Vec<String> {
+        let mut is_path = false;
+        let each = arguments.iter().map(|argument| {
+            let follows_option = std::mem::replace(&mut is_path, &**argument == "--log-path");
+            match argument.strip_prefix("--log-path ") {
+                Some(path) => format!("--log-path {}", self.own_log(&path.into())),
+                None if follows_option => self.own_log(argument).to_string(),
+                None => argument.to_string(),
+            }
+        });
+        each.collect()
+    }
+
+    /// Envoy does not start if it cannot open its own log, which then goes to standard error.
+    fn own_log(&mut self, wanted: &Arc<str>) -> Arc<str> {
+        let path = self.path(wanted);
+        let Err(error) = OpenOptions::new().create(true).append(true).open(&*path) else { return path };
+        tracing::warn!(%path, %error, "the file for Envoy's log cannot be opened; it logs to standard error");
+        "/dev/stderr".into()
+    }
+
+    /// What Envoy is to open for a path.
+    fn path(&mut self, path: &Arc<str>) -> Arc<str> {
+        if !may_block(Path::new(&**path)) {
+            return Arc::clone(path);
+        }
+        if let Some(relay) = self.by_path.get(path) {
+            return Arc::clone(&relay.fifo);
+        }
+        match Relay::start(Path::new(&**path)) {
+            Ok(relay) => Arc::clone(&self.by_path.entry(Arc::clone(path)).or_insert(relay).fifo),
+            Err(error) => {
+                tracing::error!(%path, %error, "Envoy serves without this log, which cannot be relayed");
+                NOWHERE.into()
+            }
+        }
+    }
+
+    /// Waits until the lines of an Envoy that has ended are written, for [`LogWriter::FLUSH_TIMEOUT`] at most.
+    pub(crate) fn finish(self) {
+        let closed = |Relay { open, reader, .. }| {
+            drop(open);
+            reader
+        };
+        for reader in self.by_path.into_values().map(closed).collect::<Vec<_>>() {
+            let _ = reader.join(); // there is nothing more to do about a panic
+        }
+    }
+}
+
+/// Whether a path is a standard stream, a FIFO or a device.
+fn may_block(path: &Path) -> bool {
+    let is_special = |kind: std::fs::FileType| kind.is_fifo() || kind.is_char_device();
+    match Destination::of(Some(path)) {
+        Destination::Stdout | Destination::Stderr => true,
+        Destination::File(_) => {
+            path != Path::new(NOWHERE)
+                && path.metadata().is_ok_and(|metadata| is_special(metadata.file_type()))
+        }
+    }
+}
+
+impl Relay {
+    fn start(destination: &Path) -> io::Result<Relay> {
+        let folder = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
+        let fifo = folder.path().join("lines");
+        mkfifoat(CWD, &fifo, Mode::RUSR | Mode::WUSR)?;
+        // Opened for both, a FIFO waits for no peer.
+        let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
+        let lines = BufReader::new(File::open(&fifo)?);
+        let writer = LogWriter::access_log(Some(destination), QUEUE_BYTES, &Arc::default())?;
+        let reader = std::thread::Builder::new().name("log-relay".into()).spawn(move || {
+            for mut line in lines.split(b'\n').map_while(Result::ok) {
+                line.push(b'\n');
+                writer.write(line);
+            }
+            writer.flush(Instant::now() + LogWriter::FLUSH_TIMEOUT);
+        })?;
+        Ok(Relay { fifo: fifo.to_string_lossy().into(), open, reader, _folder: folder })
+    }
+}

@@ -1,0 +1,62 @@
+//! The error that ends a command.
+
+/// An error that stops the process, with an optional hint for the operator.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Failure {
+    message: String,
+    hint: Option<String>,
+    is_usage: bool,
+}
+
+impl Failure {
+    /// A runtime failure.
+    pub fn new(message: impl Into<String>) -> Self {
+        Self { message: strip_os_error_codes(&message.into()), hint: None, is_usage: false }
+    }
+
+    /// An invalid or contradictory setting.
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self { is_usage: true, ..Self::new(message) }
+    }
+
+    /// Adds a hint on how to fix it.
+    #[must_use]
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.hint = Some(hint.into());
+        self
+    }
+
+    /// The text given to [`hint`](Self::hint).
+    pub fn remedy(&self) -> Option<&str> {
+        self.hint.as_deref()
+    }
+
+    /// Whether it was created by [`usage`](Self::usage).
+    pub fn is_usage(&self) -> bool {
+        self.is_usage
+    }
+}
+
+/// Removes suffixes such as `(os error 98)`, which mean nothing to users.
+fn strip_os_error_codes(text: &str) -> String {
+    let mut parts = text.split(" (os error ");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| text + part.split_once(')').map_or("", |(_, rest)| rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_omit_os_error_codes() {
+        let message = |text: &str| Failure::new(text).to_string();
+        assert_eq!(
+            message("cannot listen on a: Address already in use (os error 98)"),
+            "cannot listen on a: Address already in use"
+        );
+        assert_eq!(message("one (os error 1), two (os error 2)!"), "one, two!");
+        assert_eq!(message("plain"), "plain");
+    }
+}

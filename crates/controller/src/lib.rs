@@ -1,0 +1,40 @@
+//! The control loop: sources feed the store, resolution feeds an engine, and the engine's reports feed the statuses.
+//!
+//! No command line and no printing: callers pass plain configuration, and progress goes to `tracing`.
+//!
+//! Start with [`reconciler`], the step that all modes share. Then the three modes: [`Standalone`] (files), [`ClusterController`]
+//! (Kubernetes, with an embedded proxy or fleets) and [`RemoteProxy`] (one native proxy of a fleet). The engines are in [`native`]
+//! and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend.
+#![forbid(unsafe_code)]
+
+mod active_reports;
+mod address;
+mod cluster;
+pub mod conditions;
+mod duration;
+pub mod echo;
+mod envoy;
+mod error;
+mod mtls;
+mod nacks;
+mod native;
+mod overrides;
+mod reconciler;
+mod remote_proxy;
+mod server;
+mod signals;
+mod standalone;
+mod systemd;
+mod takeover;
+
+pub use address::reachable;
+pub use cluster::{AddressConfig, ClusterController, FleetConfig, NamespacedName, Translation, connect};
+pub use duration::parse_duration;
+pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;
+pub use envoy::{bootstrap, metric_sinks};
+pub use error::Failure;
+pub use nacks::object;
+pub use overrides::{MAX_WORKERS, ProcessOverrides};
+pub use remote_proxy::RemoteProxy;
+pub use signals::runtime;
+pub use standalone::{Manifests, Standalone, Startup};

@@ -1,0 +1,228 @@
+//! What proxies refuse, as it is told on the objects that it came from.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use portcullis_api::{Kind, ObjectKey};
+use portcullis_model::Origin;
+use portcullis_store::{Change, Report};
+use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, RuleOverLimit, Snapshot};
+
+use crate::active_reports::Told;
+
+/// What of which proxy: `node.cluster`, `node.id`, type and name of the resource.
+type Subject = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
+
+/// What is said of it, and on which objects.
+type Words = Vec<(Origin, Arc<str>)>;
+
+/// What is said on each object.
+pub(crate) type Complaints = BTreeMap<Origin, BTreeSet<Arc<str>>>;
+
+/// What proxies refuse at present.
+#[derive(Default)]
+pub(crate) struct Refusals {
+    /// Whole resources.
+    refused: HashMap<Subject, Words>,
+    /// Rules of route tables, which serve without them.
+    dropped: HashMap<Subject, Words>,
+    /// Rules that Envoys are not given, by `node.cluster`.
+    over_limit: HashMap<Arc<str>, Words>,
+    /// What proxies of other controllers refuse.
+    elsewhere: Vec<Complaints>,
+    told: Told,
+}
+
+impl Refusals {
+    /// Takes what a server says; gives what is told otherwise than before.
+    pub(crate) fn hear(&mut self, event: &Event) -> Vec<Change> {
+        match event {
+            Event::Refused { node, kind, resource, reason, message }
+                if *reason != RefusalReason::CannotBind =>
+            {
+                let subject =
+                    (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
+                let words: Arc<str> =
+                    format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
+                let origins = resource.origins.iter();
+                self.refused.insert(subject, origins.map(|one| (one.clone(), Arc::clone(&words))).collect());
+            }
+            Event::Dropped { node, table, rules } => {
+                let subject = (
+                    Arc::clone(&node.cluster),
+                    Arc::clone(&node.id),
+                    ResourceType::Routes,
+                    Arc::clone(table),
+                );
+                match rules.is_empty() {
+                    true => self.dropped.remove(&subject),
+                    false => self.dropped.insert(subject, rules.iter().map(dropped).collect()),
+                };
+            }
+            Event::Applied { node, kind, resources } => {
+                if self.refused.is_empty() {
+                    return Vec::new();
+                }
+                for resource in resources {
+                    let (cluster, id) = (Arc::clone(&node.cluster), Arc::clone(&node.id));
+                    self.refused.remove(&(cluster, id, *kind, Arc::clone(&resource.name)));
+                }
+            }
+            Event::Disconnected { node } => {
+                let is_other = |(cluster, id, ..): &Subject| (cluster, id) != (&node.cluster, &node.id);
+                self.refused.retain(|subject, _| is_other(subject));
+                self.dropped.retain(|subject, _| is_other(subject));
+            }
+            Event::Refused { .. } | Event::Connected { .. } | Event::Settled { .. } => return Vec::new(),
+        }
+        self.tell()
+    }
+
+    /// Nobody refuses what is there no more. `cluster`: whose snapshot it is; nothing where all have the same.
+    pub(crate) fn publish(&mut self, cluster: Option<&str>, snapshot: Option<&Snapshot>) -> Vec<Change> {
+        if self.refused.is_empty() && self.dropped.is_empty() {
+            return Vec::new();
+        }
+        let is_there =
+            |kind: ResourceType, name: &str| snapshot.is_some_and(|all| all.get(kind, name).is_some());
+        let stays = |(of, _, kind, name): &Subject| {
+            cluster.is_some_and(|cluster| **of != *cluster) || is_there(*kind, name)
+        };
+        self.refused.retain(|subject, _| stays(subject));
+        self.dropped.retain(|subject, _| stays(subject));
+        self.tell()
+    }
+
+    /// Takes the rules that the Envoys of a `node.cluster` are not given; gives what is told otherwise than before.
+    pub(crate) fn limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
+        let words: Words =
+            rules.into_iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
+        if words.is_empty() && self.over_limit.remove(cluster).is_none() {
+            return Vec::new();
+        }
+        if !words.is_empty() {
+            self.over_limit.insert(cluster.into(), words);
+        }
+        self.tell()
+    }
+
+    /// What the proxies of this process refuse.
+    pub(crate) fn here(&self) -> Complaints {
+        let mut said = Complaints::new();
+        for (origin, words) in
+            self.refused.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
+        {
+            said.entry(origin.clone()).or_default().insert(Arc::clone(words));
+        }
+        said
+    }
+
+    /// Takes what those of other controllers refuse; gives what is told otherwise than before.
+    pub(crate) fn hear_of(&mut self, elsewhere: Vec<Complaints>) -> Vec<Change> {
+        self.elsewhere = elsewhere;
+        self.tell()
+    }
+
+    fn tell(&mut self) -> Vec<Change> {
+        let mut said = self.here();
+        for (origin, words) in self.elsewhere.iter().flatten() {
+            said.entry(origin.clone()).or_default().extend(words.iter().cloned());
+        }
+        let report = |(origin, words): (Origin, BTreeSet<_>)| {
+            Some(Report::EngineRefused(object(&origin)?, words.into_iter().collect()))
+        };
+        self.told.renew(said.into_iter().filter_map(report))
+    }
+}
+
+/// What is said of a resource, before the proxy's own words.
+fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
+    if reason == RefusalReason::AccessLog {
+        return format!("Envoy serves {name} without an access log that it rejects");
+    }
+    let who = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
+    format!("{who} refuses {} {name}", format!("{kind:?}").trim_start_matches("Native"))
+}
+
+/// What is said of a rule that is dropped, and on which object.
+fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
+    let DroppedRule { rule, message } = dropped;
+    let words = format!("Dropped Rule: Envoy refuses spec.rules[{}]: {message}", rule.index);
+    (rule.route.clone(), words.into())
+}
+
+/// The object of an origin.
+pub fn object(origin: &Origin) -> Option<ObjectKey> {
+    let kind = Kind::ALL.iter().find(|kind| kind.as_str() == &*origin.kind)?;
+    Some(ObjectKey::new(*kind, &origin.namespace, Arc::clone(&origin.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use envoy_types::pb::envoy::config::listener::v3::Listener;
+    use portcullis_model::RuleId;
+    use portcullis_store::ReportKey;
+    use portcullis_xds::{Node, Resource};
+
+    use super::*;
+
+    fn resource(name: &str) -> Arc<Resource> {
+        let origin = Origin { kind: "HTTPRoute".into(), namespace: "shop".into(), name: "cart".into() };
+        Arc::new(Resource::new(name.into(), &Listener::default(), vec![origin]))
+    }
+
+    fn told(changes: &[Change]) -> Vec<String> {
+        let told = changes.iter().map(|change| match change {
+            Change::Report(Report::EngineRefused(object, words)) => {
+                format!("{object}: {}", words.join(" | "))
+            }
+            Change::Retract(ReportKey::EngineRefused(object)) => format!("{object} is fine"),
+            other => panic!("{other:?}"),
+        });
+        told.collect()
+    }
+
+    /// What two Envoys refuse is told once, and until neither does.
+    #[test]
+    fn a_refusal_is_told_until_nobody_refuses() {
+        let node = |id: &str| Arc::new(Node { id: id.into(), cluster: "web".into(), version: "".into() });
+        let refuse = |id: &str| Event::Refused {
+            node: node(id),
+            kind: ResourceType::Routes,
+            resource: resource("table"),
+            reason: RefusalReason::Invalid,
+            message: "no".into(),
+        };
+        let mut refusals = Refusals::default();
+        let words = "HTTPRoute/shop/cart: Envoy refuses Routes table: no";
+        assert_eq!(told(&refusals.hear(&refuse("a"))), [words]);
+        assert_eq!(told(&refusals.hear(&refuse("b"))), [""; 0]);
+        let resources = vec![resource("table")];
+        let applied = Event::Applied { node: node("a"), kind: ResourceType::Routes, resources };
+        assert_eq!(told(&refusals.hear(&applied)), [""; 0]);
+        assert_eq!(told(&refusals.publish(Some("other"), None)), [""; 0]);
+        assert_eq!(told(&refusals.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
+        refusals.hear(&refuse("b"));
+        let gone = Event::Disconnected { node: node("b") };
+        assert_eq!(told(&refusals.hear(&gone)), ["HTTPRoute/shop/cart is fine"]);
+    }
+
+    /// A rule that is dropped is told on its route alone, until the table of which it is has it or is there no more.
+    #[test]
+    fn a_dropped_rule_is_told_on_its_route() {
+        let node = Arc::new(Node { id: "a".into(), cluster: "web".into(), version: "".into() });
+        let route = Origin { kind: "HTTPRoute".into(), namespace: "shop".into(), name: "cart".into() };
+        let rule = RuleId { route, index: 2, name: None };
+        let all = |rules| Event::Dropped { node: Arc::clone(&node), table: "table".into(), rules };
+        let dropped = || vec![DroppedRule { rule: rule.clone(), message: "no".into() }];
+        let mut refusals = Refusals::default();
+        let words = "HTTPRoute/shop/cart: Dropped Rule: Envoy refuses spec.rules[2]: no";
+        assert_eq!(told(&refusals.hear(&all(dropped()))), [words]);
+        let resources = vec![resource("table")];
+        let applied = Event::Applied { node: Arc::clone(&node), kind: ResourceType::Routes, resources };
+        assert_eq!(told(&refusals.hear(&applied)), [""; 0]);
+        assert_eq!(told(&refusals.hear(&all(Vec::new()))), ["HTTPRoute/shop/cart is fine"]);
+        refusals.hear(&all(dropped()));
+        assert_eq!(told(&refusals.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
+    }
+}

@@ -1,0 +1,45 @@
+//! Process settings that both an option and an EnvoyProxy can set. The option wins.
+
+use std::time::Duration;
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_fleet::cluster::Ending;
+use portcullis_proxy::Drain;
+
+/// Worker threads, at most: above the processors of any machine of today.
+pub const MAX_WORKERS: usize = 1024;
+
+/// Settings that take precedence over an EnvoyProxy.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ProcessOverrides {
+    /// The number of worker threads.
+    pub workers: Option<usize>,
+    /// How long to keep accepting connections after SIGTERM.
+    pub drain_delay: Option<Duration>,
+    /// How long in-flight requests may take after that.
+    pub drain_timeout: Option<Duration>,
+}
+
+impl ProcessOverrides {
+    /// How it ends, unless settings say otherwise of what no option says.
+    pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
+        let said = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
+            let ending = Ending::of(Some(settings));
+            Drain {
+                delay: ending.delay.saturating_add(ending.at_least),
+                timeout: ending.at_most.saturating_sub(ending.at_least),
+            }
+        });
+        let said = said.unwrap_or(Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) });
+        Drain {
+            delay: self.drain_delay.unwrap_or(said.delay),
+            timeout: self.drain_timeout.unwrap_or(said.timeout),
+        }
+    }
+
+    /// The worker threads that an option or settings ask for.
+    pub fn workers(&self, settings: Option<&EnvoyProxySpec>) -> Option<usize> {
+        let said = || usize::try_from(settings?.concurrency?).ok().filter(|workers| *workers > 0);
+        self.workers.or_else(said).map(|workers| workers.min(MAX_WORKERS))
+    }
+}

@@ -1,0 +1,90 @@
+//! What became of the addresses of the model.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portcullis_model::{BindAddress, Model};
+use portcullis_proxy::{BindFailure, Report};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::reconciler::bind_message;
+
+/// How long an address may take to be reported on: what is bound is reported at once, but for a proxy that drains, which
+/// binds nothing any more.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// What is known of addresses.
+type Known = BTreeMap<BindAddress, Option<BindFailure>>;
+
+/// What became of each address that was to be bound: nothing, or why it is not.
+pub(super) struct Bindings {
+    known: watch::Sender<Known>,
+}
+
+impl Bindings {
+    /// Takes note of reports, on the current runtime, and logs what cannot be bound.
+    pub(super) fn follow(mut reports: UnboundedReceiver<Report>) -> Self {
+        let known = watch::Sender::new(Known::new());
+        let tell = known.clone();
+        tokio::spawn(async move {
+            while let Some(Report { address, result }) = reports.recv().await {
+                let failure = result.err();
+                if let Some(failure) = &failure {
+                    tracing::warn!("{}", bind_message(address, 0, failure));
+                }
+                tell.send_modify(|known| drop(known.insert(address, failure)));
+            }
+        });
+        Self { known }
+    }
+
+    /// Forgets what is said of addresses that a model does not have.
+    pub(super) fn keep(&self, model: &Model) {
+        self.known.send_modify(|known| known.retain(|address, _| model.ports.contains_key(address)));
+    }
+
+    /// Why an address of the model that is served cannot be bound, if so.
+    pub(super) async fn failure(&self, address: BindAddress) -> Option<BindFailure> {
+        let mut known = self.known.subscribe();
+        let reported = known.wait_for(|known| known.contains_key(&address));
+        let reported = timeout(PATIENCE, reported).await.ok()?.ok()?;
+        reported.get(&address).cloned().flatten()
+    }
+
+    /// The addresses that cannot be bound at present.
+    pub(super) fn failed(&self) -> Vec<BindAddress> {
+        let known = self.known.borrow();
+        known.iter().filter(|(_, failure)| failure.is_some()).map(|(address, _)| *address).collect()
+    }
+}
+
+/// The words by which a controller knows that an address cannot be bound, and why.
+pub(super) fn words(address: BindAddress, failure: &BindFailure) -> String {
+    let cause = match failure {
+        BindFailure::InUse => "Address already in use",
+        BindFailure::NoPermission => "Permission denied",
+        BindFailure::NotLocal => "Cannot assign requested address",
+        BindFailure::PortTooHigh => "there is no such port",
+        BindFailure::Other(cause) => cause,
+    };
+    let BindAddress { ip, port, transport } = address;
+    format!("cannot bind {}/{transport}: {cause}", std::net::SocketAddr::new(ip, port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::envoy::bind_failure;
+
+    /// A controller finds the cause in them.
+    #[test]
+    fn words_keep_the_cause() {
+        let address = BindAddress::tcp([0, 0, 0, 0].into(), 80);
+        for failure in [BindFailure::InUse, BindFailure::NoPermission, BindFailure::NotLocal] {
+            assert_eq!(bind_failure(&words(address, &failure)), failure);
+        }
+        assert_eq!(words(address, &BindFailure::InUse), "cannot bind 0.0.0.0:80/tcp: Address already in use");
+    }
+}

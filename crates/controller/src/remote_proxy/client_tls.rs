@@ -1,0 +1,118 @@
+//! Which controller a proxy trusts, and what it shows it.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use portcullis_fleet::authority::Issued;
+use portcullis_fleet::identity;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::{self, WebPkiSupportedAlgorithms, aws_lc_rs};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::version::TLS13;
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio::sync::watch;
+
+use crate::mtls;
+
+/// Follows `ca.crt`, `tls.crt` and `tls.key` of a folder; nothing while they are not all there.
+pub(super) fn follow(folder: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
+    let (told, tls) = watch::channel(None);
+    mtls::follow(folder, None, told, client);
+    tls
+}
+
+/// Connects to whoever shows a controller's certificate of an authority that is trusted.
+fn client(own: &Issued) -> Result<ClientConfig, String> {
+    let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
+    let verifier = Arc::new(OfController { roots: mtls::roots(own)?, algorithms });
+    let config = ClientConfig::builder_with_protocol_versions(&[&TLS13]);
+    let config = config.dangerous().with_custom_certificate_verifier(verifier);
+    let config = config.with_client_auth_cert(mtls::chain(own)?, mtls::key(own)?);
+    let mut config = config.map_err(|error| format!("tls.key: {error}"))?;
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(config)
+}
+
+/// Trusts the certificates of controllers, by the name that they have wherever they are reached (SPIFFE), not by that
+/// place.
+#[derive(Debug)]
+struct OfController {
+    roots: RootCertStore,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for OfController {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &self.roots,
+            intermediates,
+            now,
+            self.algorithms.all,
+        )?;
+        match identity::is_controller(certificate) {
+            true => Ok(ServerCertVerified::assertion()),
+            false => Err(CertificateError::NotValidForName.into()),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls12_signature(message, certificate, signed, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(message, certificate, signed, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use portcullis_fleet::authority::Authority;
+    use rustls::pki_types::pem::PemObject;
+
+    use super::*;
+
+    /// A controller's certificate of our authority is trusted; that of a proxy of our own is not, nor another authority's.
+    #[test]
+    fn a_controller_is_who_says_so_under_our_authority() {
+        let now = SystemTime::now();
+        let (ours, other) = (Authority::new(now).unwrap(), Authority::new(now).unwrap());
+        let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
+        let own = ours.for_fleet("edge/web", None, now).unwrap();
+        let verifier = OfController { roots: mtls::roots(&own).unwrap(), algorithms };
+        let verdict = |shown: &Issued| {
+            let leaf = CertificateDer::from_pem_slice(shown.chain.as_bytes()).unwrap();
+            let name = ServerName::try_from("anywhere.test").unwrap();
+            verifier.verify_server_cert(&leaf, &[], &name, &[], UnixTime::now()).map(drop)
+        };
+        assert_eq!(verdict(&ours.for_controller(None, now).unwrap()), Ok(()));
+        assert!(verdict(&other.for_controller(None, now).unwrap()).is_err());
+        assert!(verdict(&own).is_err());
+    }
+}

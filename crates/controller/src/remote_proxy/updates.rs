@@ -1,0 +1,132 @@
+//! From what a controller gives to what is served.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use portcullis_model::{BindAddress, Model};
+use portcullis_proxy::ProxyHandle;
+use portcullis_xds::native::{Assembly, Received, Refused};
+use portcullis_xds::{Held, ResourceType, Taker, Update, Versions, address_of, name_of};
+
+use super::bindings::{self, Bindings};
+use super::state_file::Writer;
+
+/// Takes what comes, and has it served.
+pub(super) struct Intake {
+    assembly: Assembly,
+    held: Held,
+    served: Option<Arc<Model>>,
+    proxy: Arc<ProxyHandle>,
+    bindings: Bindings,
+    cache: Writer,
+}
+
+impl Intake {
+    /// Begins with nothing.
+    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, cache: Writer) -> Self {
+        let (assembly, held) = (Assembly::new(), Held::default());
+        Self { assembly, held, served: None, proxy, bindings, cache }
+    }
+
+    /// Begins with what was held before. What of it cannot be understood, as another release may have written it, is left
+    /// out.
+    pub(super) fn restore(&mut self, held: &Held) {
+        for kind in ResourceType::NATIVE {
+            let changed: Vec<Received> = held.of(kind).collect();
+            for Refused { name, why } in self.put(kind, changed, &[]) {
+                tracing::warn!(?kind, name, "part of the configuration of before is of no use: {why}");
+            }
+        }
+        self.serve();
+        match self.assembly.awaits() {
+            None => tracing::info!(
+                "what was served before is served; what has changed since comes from a controller"
+            ),
+            Some(awaited) => {
+                tracing::warn!("the configuration of before is not complete: it lacks {awaited}");
+            }
+        }
+    }
+
+    /// Takes what there is of a type; gives what is refused of it.
+    fn put(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
+        removed.iter().for_each(|name| self.held.remove(kind, name));
+        let mut taken = Held::default();
+        changed.iter().for_each(|resource| taken.put(kind, resource));
+        let refused = self.assembly.apply(kind, changed, removed);
+        // The version of before stays.
+        refused.iter().for_each(|refused| taken.remove(kind, &refused.name));
+        self.held.extend(taken);
+        refused
+    }
+
+    /// Has the newest complete model served, and keeps what it was made of.
+    fn serve(&mut self) {
+        let Some(model) = self.assembly.model() else { return };
+        if self.served.as_ref().is_some_and(|served| Arc::ptr_eq(served, &model)) {
+            return;
+        }
+        self.bindings.keep(&model);
+        self.proxy.apply(&model);
+        self.served = Some(model);
+        if self.assembly.awaits().is_none() {
+            self.cache.send_replace(Some(self.held.clone()));
+        }
+    }
+
+    /// Lets go of ports that cannot be bound: whoever gave them does not count on them, and gives them again.
+    fn let_go(&mut self, ports: &[String]) {
+        if !ports.is_empty() {
+            self.put(ResourceType::NativePort, Vec::new(), ports);
+            self.serve();
+        }
+    }
+
+    /// Why ports cannot be bound, of those that are served now.
+    async fn unbound(&self, ports: &[String]) -> Vec<Refused> {
+        let mut refused = Vec::new();
+        for name in ports {
+            let is_served = |address: &BindAddress| {
+                self.served.as_ref().is_some_and(|model| model.ports.contains_key(address))
+            };
+            let Some(address) = address_of(name).filter(is_served) else { continue };
+            if let Some(failure) = self.bindings.failure(address).await {
+                refused.push(Refused { name: name.clone(), why: bindings::words(address, &failure) });
+            }
+        }
+        refused
+    }
+}
+
+impl Taker for Intake {
+    fn held(&mut self) -> Versions {
+        // Served from before a controller was there.
+        let unbound: Vec<String> =
+            self.bindings.failed().iter().map(|address| name_of(address).to_string()).collect();
+        self.let_go(&unbound);
+        self.held.versions()
+    }
+
+    async fn take(&mut self, update: Update) -> Vec<Refused> {
+        let Update { kind, changed, removed, bytes } = update;
+        let resources = changed.len() + removed.len();
+        let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
+        let mut refused = self.put(kind, changed, &removed);
+        self.serve();
+        if kind == ResourceType::NativePort {
+            let faulty: HashSet<&str> = refused.iter().map(|refused| refused.name.as_str()).collect();
+            let taken: Vec<String> =
+                names.into_iter().filter(|name| !faulty.contains(name.as_str())).collect();
+            let unbound = self.unbound(&taken).await;
+            let ports: Vec<String> = unbound.iter().map(|refused| refused.name.clone()).collect();
+            self.let_go(&ports);
+            refused.extend(unbound);
+        }
+        for Refused { name, why } in &refused {
+            tracing::warn!(?kind, name, "refused, and what was there before stays: {why}");
+        }
+        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        self.proxy.count_taken(count(bytes), count(resources), count(refused.len()));
+        refused
+    }
+}

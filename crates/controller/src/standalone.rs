@@ -1,0 +1,228 @@
+//! `portcullis run`: files to the store, the store to resolution, resolution to the proxy, and its reports back.
+
+mod envoy;
+mod files;
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::Diagnostic;
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_files::{Loaded, Watcher};
+use portcullis_fleet::cluster::native_level;
+use portcullis_model::{BindAddress, Model};
+use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
+use portcullis_resolve::{Engine, process_settings};
+use portcullis_store::{self as store, Change, Store};
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use crate::address::default_addresses;
+use crate::echo::StandIns;
+use crate::native;
+use crate::reconciler::{Control, DataPlane};
+use crate::signals::{Signals, Told};
+use crate::systemd;
+use crate::takeover::{self, Predecessor, Succession};
+use crate::{Failure, ProcessOverrides};
+use files::Files;
+
+/// A gateway on one machine, configured from files.
+#[derive(Debug)]
+pub struct Standalone {
+    /// The addresses of Gateways that request none. Empty means all addresses.
+    pub bind: Vec<IpAddr>,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+    /// Where echo backends for Services without endpoints listen, if they are enabled.
+    pub echo: Option<SocketAddr>,
+    /// The Unix socket for hot restarts. Native engine only.
+    pub takeover: Option<PathBuf>,
+    /// The listener ports that expect a PROXY protocol header.
+    pub proxy_protocol_ports: Vec<u16>,
+    /// Settings that take precedence over an EnvoyProxy.
+    pub overrides: ProcessOverrides,
+}
+
+/// The manifests as they were at startup, and the watcher for later changes.
+pub struct Manifests {
+    loaded: Loaded,
+    watcher: Watcher,
+    /// The objects without routes, which are many and do not affect process settings.
+    store: Store,
+}
+
+/// What is served once every listener address has been bound or has failed to bind.
+#[derive(Debug)]
+pub struct Startup {
+    /// The configuration.
+    pub model: Arc<Model>,
+    /// The addresses of `model` that are bound.
+    pub bound: BTreeSet<BindAddress>,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+    /// The number of echo backends.
+    pub echo_backends: usize,
+    /// The address of the admin endpoint.
+    pub admin: Option<SocketAddr>,
+}
+
+impl Manifests {
+    /// Reads files and directories, and starts to watch them.
+    ///
+    /// # Errors
+    /// If they cannot be watched. Errors in their content are [`diagnostics`](Self::diagnostics).
+    pub fn watch(paths: &[PathBuf]) -> Result<Self, Failure> {
+        let (loaded, watcher) = portcullis_files::watch(paths)
+            .map_err(|error| Failure::new(format!("files cannot be watched: {error}")))?;
+        let mut store = Store::new();
+        store.apply(
+            loaded.objects.iter().filter(|object| !object.kind().is_route()).cloned().map(Change::Put),
+        );
+        Ok(Self { loaded, watcher, store })
+    }
+
+    /// The parse and admission diagnostics.
+    pub fn diagnostics(&self) -> &[Diagnostic] {
+        &self.loaded.diagnostics
+    }
+
+    /// The log level that an EnvoyProxy sets for the native engine.
+    pub fn native_log_level(&self) -> Option<String> {
+        native_level(self.native_settings().as_deref()).map(str::to_owned)
+    }
+
+    fn native_settings(&self) -> Option<Arc<EnvoyProxySpec>> {
+        process_settings(&self.store, &Engine::native_from_files())
+    }
+}
+
+impl Standalone {
+    /// Serves with the native engine until a signal arrives or a new process takes over, then drains.
+    ///
+    /// # Errors
+    /// If the proxy cannot start, the takeover fails, or `on_startup` fails.
+    pub async fn run_native(
+        &self,
+        manifests: Manifests,
+        mut options: ProxyOptions,
+        on_startup: impl FnOnce(&Startup) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let settings = manifests.native_settings();
+        let Manifests { loaded, watcher, store } = manifests;
+        drop(store);
+        options.workers = self.overrides.workers(settings.as_deref()).unwrap_or(options.workers);
+        let mut files = Files::new(watcher, &loaded.diagnostics);
+        let mut signals = Signals::listen()?;
+        let (predecessor, inherited) = self.inherit().await?;
+        let (proxy, mut reports) = native::start(options, inherited)?;
+        let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
+        let mut control = self.control(Engine::native_from_files(), data_plane, loaded).await?;
+        on_startup(&self.settle(&mut control, &mut reports, proxy.admin()).await?)?;
+        let succession = self.succeed(predecessor, &proxy).await?;
+        let mut succeeded = pin!(succeeded(succession.as_ref(), &proxy));
+        let drain = loop {
+            tokio::select! {
+                told = signals.next() => match told {
+                    Told::End => {
+                        systemd::stopping();
+                        break self.overrides.drain(settings.as_deref());
+                    }
+                    Told::Reload => native::reload(&proxy),
+                },
+                // Who comes after accepts already: there is nothing that load balancers have to notice.
+                () = &mut succeeded => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
+                Some(report) = reports.recv() => drop(control.hear(vec![report]).await?),
+                changes = files.next() => drop(control.reload(changes).await?),
+            }
+        };
+        native::end(&proxy, drain, &mut signals).await;
+        Ok(())
+    }
+
+    /// Takes what the files hold, and has it served.
+    async fn control(
+        &self,
+        engine: Engine,
+        data_plane: Arc<dyn DataPlane>,
+        mut loaded: Loaded,
+    ) -> Result<Control, Failure> {
+        let stand_ins = self.echo.map(StandIns::on);
+        let objects = loaded.take_changes();
+        let mut control = Control::new(engine, data_plane, self.port_offset, stand_ins, loaded.sources);
+        let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
+        control.take(std::iter::once(addresses).chain(objects).collect()).await?;
+        Ok(control)
+    }
+
+    /// Waits until every address is bound or cannot be, and tells what is served.
+    async fn settle(
+        &self,
+        control: &mut Control,
+        reports: &mut UnboundedReceiver<Report>,
+        admin: Option<SocketAddr>,
+    ) -> Result<Startup, Failure> {
+        // Every address is reported once before anything can change.
+        let mut heard = Vec::new();
+        while heard.len() < control.model().ports.len()
+            && let Some(report) = reports.recv().await
+        {
+            heard.push(report);
+        }
+        control.hear(heard).await?;
+        self.warn_of_ports(control);
+        let model = control.model();
+        let bound = model.ports.keys().copied().filter(|address| control.is_bound(*address)).collect();
+        Ok(Startup { model, bound, port_offset: self.port_offset, echo_backends: control.stand_ins(), admin })
+    }
+
+    /// The listening sockets that this process is given, and the process that it takes over from.
+    async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), Failure> {
+        let mut sockets = systemd::sockets()?;
+        let taken = match &self.takeover {
+            Some(path) => takeover::ask(path).await?,
+            None => None,
+        };
+        let of_no_use = |error| Failure::new(format!("a socket that was taken over is of no use: {error}"));
+        let Some(taken) = taken else {
+            return Ok((None, Inherited::new(sockets).map_err(of_no_use)?));
+        };
+        sockets.extend(taken.sockets);
+        let inherited = Inherited::new(sockets).map_err(of_no_use)?;
+        Ok((Some(taken.predecessor), inherited.identified(taken.identity)))
+    }
+
+    /// Now that this process serves: lets the predecessor go, and listens for a successor.
+    async fn succeed(
+        &self,
+        predecessor: Option<Predecessor>,
+        proxy: &Arc<ProxyHandle>,
+    ) -> Result<Option<Succession>, Failure> {
+        systemd::serving();
+        if let Some(predecessor) = predecessor {
+            proxy.succeed(predecessor.release(&proxy.quic_addresses()).await);
+            proxy.close_unclaimed();
+        }
+        self.takeover.as_deref().map(Succession::listen).transpose()
+    }
+
+    /// A port of `--proxy-protocol` that no listener has is probably mistyped.
+    fn warn_of_ports(&self, control: &Control) {
+        let model = control.model();
+        let has = |port: u16| model.ports.keys().any(|address| address.port == port);
+        for port in self.proxy_protocol_ports.iter().filter(|port| !has(**port)) {
+            tracing::warn!("--proxy-protocol {port}: no listener has this port");
+        }
+    }
+}
+
+/// Waits for a successor, if there may be one.
+async fn succeeded(succession: Option<&Succession>, proxy: &Arc<ProxyHandle>) {
+    match succession {
+        Some(succession) => succession.succeeded(proxy).await,
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,125 @@
+//! What `run` prints once it serves.
+
+mod samples;
+
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use portcullis_controller::Startup;
+use portcullis_model::Model;
+use portcullis_proxy::{Destination, escape};
+
+use crate::render::Paint;
+use samples::{Sample, has_routes, samples};
+
+/// Samples that are printed; more would hide the first.
+const SHOWN: usize = 20;
+
+/// `check` and `status` assume that every port can be bound, so that the log alone knows of ports that cannot.
+const NOTHING: &str =
+    "Serves nothing yet: the log says which port cannot be bound, `portcullis check` what else.\n";
+
+/// No port is to be bound: there is no Gateway, or none with a listener that is accepted.
+const NO_LISTENER: &str =
+    "Serves nothing yet: no Gateway has an accepted listener. `portcullis check` says why.\n";
+
+/// Every port is bound, and no route is attached there.
+const NO_ROUTE: &str = "Serves nothing yet: no route is served. `portcullis check` says why.\n";
+
+/// How far the configuration got, which decides what is said where there is no sample.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    NoListener,
+    PortUnbound,
+    NoRoute,
+    Routes,
+}
+
+/// Routes without a sample: calls of gRPC, and rules that regular expressions describe.
+const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could show.\n";
+
+/// Whether a listener's access log goes to standard output, which must then hold nothing else: its reader expects that format.
+pub fn logs_to_stdout(model: &Model) -> bool {
+    let listeners = model.ports.values().flat_map(|port| port.listeners.iter());
+    let mut files = listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files);
+    files.any(|path| Destination::of(Some(Path::new(&**path))) == Destination::Stdout)
+}
+
+/// The text that `run` prints at startup.
+pub fn banner(startup: &Startup, paint: Paint) -> String {
+    let (model, is_bound) = (&*startup.model, |address| startup.bound.contains(&address));
+    let progress = if has_routes(model, is_bound) {
+        Progress::Routes
+    } else if model.ports.is_empty() {
+        Progress::NoListener
+    } else if model.ports.keys().copied().all(is_bound) {
+        Progress::NoRoute
+    } else {
+        Progress::PortUnbound
+    };
+    announcement(
+        samples(model, startup.port_offset, is_bound),
+        progress,
+        startup.echo_backends,
+        startup.admin,
+        paint,
+    )
+}
+
+/// What is served, in a form to be copied into a shell, and where to look next.
+fn announcement(
+    samples: impl IntoIterator<Item = Sample>,
+    progress: Progress,
+    stand_ins: usize,
+    admin: Option<SocketAddr>,
+    paint: Paint,
+) -> String {
+    let mut samples = samples.into_iter();
+    let shown: Vec<Sample> = samples.by_ref().take(SHOWN).collect();
+    let mut text = match progress {
+        _ if !shown.is_empty() => format!("{}\n", paint.strong("Serves, among others:")),
+        Progress::NoListener => NO_LISTENER.to_owned(),
+        Progress::PortUnbound => NOTHING.to_owned(),
+        Progress::NoRoute => NO_ROUTE.to_owned(),
+        Progress::Routes => WITHOUT_SAMPLE.to_owned(),
+    };
+    let width =
+        shown.iter().map(|sample| escape::line(&sample.command).chars().count()).max().unwrap_or_default();
+    for sample in shown {
+        let leads_to = paint.faint(format!("# {}", sample.leads_to));
+        let _ = writeln!(text, "  {:<width$}  {leads_to}", escape::line(&sample.command));
+    }
+    if let more @ 1.. = samples.count() {
+        let _ = writeln!(text, "  and {more} rules more");
+    }
+    if stand_ins > 0 {
+        let plural = if stand_ins == 1 { "" } else { "s" };
+        let _ = writeln!(text, "{stand_ins} stand-in{plural} for Services without endpoints (--echo)");
+    }
+    if let Some(admin) = admin {
+        let _ =
+            writeln!(text, "Metrics, health, endpoints: http://{admin}/metrics /readyz /livez /endpoints");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn where_nothing_is_served_it_says_where_to_look() {
+        let admin = Some("127.0.0.1:9975".parse().unwrap());
+        assert_eq!(
+            announcement([], Progress::PortUnbound, 0, admin, Paint::PLAIN),
+            format!(
+                "{NOTHING}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
+            )
+        );
+        assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 stand-ins"));
+        assert_eq!(announcement([], Progress::Routes, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
+        assert_eq!(announcement([], Progress::NoListener, 0, None, Paint::PLAIN), NO_LISTENER);
+        assert_eq!(announcement([], Progress::NoRoute, 0, None, Paint::PLAIN), NO_ROUTE);
+    }
+}

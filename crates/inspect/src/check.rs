@@ -1,0 +1,123 @@
+//! `portcullis check`: what an API server would refuse, what resolution says, and lint.
+
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use portcullis_api::{Diagnostic, Severity};
+use portcullis_controller::{Failure, bootstrap};
+
+use crate::lint;
+use crate::offline::{ForCluster, Offline};
+use crate::render::{Paint, diagnostics_text, tally};
+
+/// The result of a check.
+#[derive(Debug)]
+pub struct Report {
+    /// The diagnostics, ordered by position and then severity, and capped per code.
+    pub diagnostics: Vec<Diagnostic>,
+    /// The number of objects that were accepted.
+    objects: usize,
+}
+
+impl Report {
+    /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
+    pub fn for_files(paths: &[PathBuf], envoy: bool) -> Self {
+        let offline =
+            if envoy { Offline::read_for(bootstrap::engine(), paths) } else { Offline::read(paths) };
+        Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
+    }
+
+    /// Checks manifests for a cluster, where something else may create the objects that they refer to.
+    ///
+    /// # Errors
+    /// If no placeholder certificate can be generated.
+    pub fn for_cluster(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
+        let cluster = ForCluster::read(paths, envoy)?;
+        let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
+        Ok(Self::new(sorted(found), &cluster.offline))
+    }
+
+    fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
+        Self { diagnostics: sorted(portcullis_files::capped(found)), objects: offline.written() }
+    }
+
+    /// The diagnostics and a summary line. Notes are only counted unless `notes` is set.
+    pub fn text(&self, notes: bool, paint: Paint) -> String {
+        text(&self.diagnostics, notes, self.objects, paint)
+    }
+}
+
+/// Everything, by place, then gravity.
+fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
+    let mut found = offline.diagnostics();
+    let lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
+    found.extend(lint.into_iter().map(|finding| offline.sources.place(finding)));
+    sorted(found)
+}
+
+fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    found.sort_by(|one, other| {
+        let order = |found: &Diagnostic| (found.position.is_none(), found.position.clone());
+        order(one).cmp(&order(other)).then_with(|| other.severity().cmp(&one.severity()))
+    });
+    found
+}
+
+/// Notes are counted, and shown where they are asked for: nothing needs to change for them.
+fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> String {
+    let is_shown = |finding: &&Diagnostic| notes || finding.severity() > Severity::Info;
+    let shown: Vec<Diagnostic> = found.iter().filter(is_shown).cloned().collect();
+    let summary = match tally(found) {
+        nothing if nothing.is_empty() => paint.good("nothing to report").to_string(),
+        tally if shown.len() < found.len() => format!("{tally} (notes with --notes)"),
+        tally => tally,
+    };
+    let missing = found.iter().any(|finding| finding.is_error() && is_admission(finding));
+    let missing = if missing { "; what is refused counts as missing for the rest" } else { "" };
+    let plural = if objects == 1 { "object" } else { "objects" };
+    format!("{}{objects} {plural}: {summary}{missing}\n", diagnostics_text(&shown, paint))
+}
+
+/// Whether a finding says what an API server would refuse (`PC02xx`), so that nothing else can refer to the object.
+fn is_admission(finding: &Diagnostic) -> bool {
+    // PC0253 keeps its code, though it is about a policy that is read.
+    finding.rule.code.starts_with("PC02") && finding.rule.code != "PC0253"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn checked(yaml: &str) -> String {
+        let (offline, _) = Offline::of(yaml);
+        text(&findings(&offline, 0), false, offline.written(), Paint::PLAIN)
+    }
+
+    #[test]
+    fn the_last_line_counts_what_is_past_the_cap_too() {
+        let route = |index| {
+            format!(
+                "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n"
+            )
+        };
+        let said = checked(&(0..250).map(route).collect::<String>());
+        assert_eq!(said.matches("error[PC0208]").count(), 201);
+        assert!(
+            said.contains("and 50 more: a text of the wrong form") && said.contains(" 250 errors"),
+            "{said}"
+        );
+    }
+
+    #[test]
+    fn the_last_line_counts_what_the_files_hold() {
+        let service = |port| {
+            format!(
+                "apiVersion: v1\nkind: Service\nmetadata: {{name: a}}\nspec: {{ports: [{{port: {port}}}]}}\n"
+            )
+        };
+        assert_eq!(checked(&service("80")), "1 object: 1 note (notes with --notes)\n");
+        let refused = checked(&service("'80'"));
+        let last = "\n0 objects: 1 error; what is refused counts as missing for the rest\n";
+        assert!(refused.ends_with(last), "{refused}");
+    }
+}

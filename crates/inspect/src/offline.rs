@@ -1,0 +1,141 @@
+//! What files or a cluster come to, without serving them: for `check`, `status` and `explain`.
+
+mod cluster;
+mod consequences;
+mod for_cluster;
+pub(crate) mod over_limit;
+mod parents;
+mod references;
+#[cfg(test)]
+pub(crate) mod sample;
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
+use portcullis_cluster::ConnectOptions;
+use portcullis_controller::{Failure, bootstrap};
+use portcullis_files::Sources;
+use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
+use portcullis_store::Store;
+
+use consequences::without_consequences;
+pub(crate) use for_cluster::ForCluster;
+pub(crate) use parents::UnservedRoute;
+use references::References;
+
+/// Resources from files, resolved as if every port could be bound.
+pub struct Offline {
+    /// The objects.
+    pub(crate) store: Store,
+    /// Where they were written.
+    pub(crate) sources: Sources,
+    /// What is wrong with the files and what an API server would refuse.
+    pub refusals: Vec<Diagnostic>,
+    /// What the accepted objects come to.
+    pub resolver: Resolver,
+}
+
+impl Offline {
+    /// Reads the objects of a cluster once.
+    ///
+    /// # Errors
+    /// If the cluster cannot be reached, or listed within 30 seconds.
+    pub fn read_cluster(access: &ConnectOptions) -> Result<Self, Failure> {
+        cluster::read(access)
+    }
+
+    /// Reads files and folders, for the engine that their classes name.
+    pub fn read(paths: &[PathBuf]) -> Self {
+        Self::read_by(paths, |store| {
+            if names_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
+        })
+    }
+
+    /// Reads files and folders that an engine is to serve.
+    pub(crate) fn read_for(engine: Engine, paths: &[PathBuf]) -> Self {
+        Self::read_by(paths, |_| engine)
+    }
+
+    fn read_by(paths: &[PathBuf], engine: impl FnOnce(&Store) -> Engine) -> Self {
+        let mut loaded = portcullis_files::load(paths);
+        let mut store = Store::new();
+        store.apply(loaded.take_changes());
+        let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
+        Self { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver }
+    }
+
+    /// Reads a text as if it were a file, whose path is in its findings.
+    #[cfg(test)]
+    pub(crate) fn of(text: &str) -> (Self, PathBuf) {
+        let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+        std::fs::write(file.path(), text).unwrap();
+        (Self::read(&[file.path().to_owned()]), file.path().to_owned())
+    }
+
+    /// How many objects the files hold that nobody refuses. Namespaces that no file defines are not among them.
+    pub(crate) fn written(&self) -> usize {
+        let place = |object: &Object| self.sources.locate(&object.key(), &FieldPath::ROOT);
+        self.store.objects().filter(|object| place(object).is_some()).count()
+    }
+
+    /// All that was found, files and admission first, then resolution's, each with its place. What follows from
+    /// another finding is left out.
+    pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
+        let references = References::new(&self.store, &self.refusals);
+        let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
+        let mut resolved = without_consequences(resolved.collect(), &self.store);
+        if self.resolver.engine().is_envoy() {
+            resolved.extend(over_limit::diagnostics(&self.resolver.resolved().model));
+        }
+        // Looking for a near name reads every object of a kind: it is done only for as many findings as are shown.
+        let mut explained: HashMap<_, usize> = HashMap::new();
+        let resolved = resolved.into_iter().map(|found| self.sources.place(found)).map(|found| {
+            let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
+            let count = explained.entry((file, found.rule.code)).or_default();
+            *count += 1;
+            if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
+        });
+        self.refusals.iter().cloned().chain(resolved).collect()
+    }
+}
+
+/// Whether a GatewayClass asks for Envoy.
+fn names_envoy(store: &Store) -> bool {
+    store.list(Kind::GatewayClass).any(|class| {
+        matches!(class, Object::GatewayClass(class) if class.spec.controller_name.as_str() == ENVOY_CONTROLLER)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The reason is on the EnvoyProxy, before any Envoy is started.
+    #[test]
+    fn a_bootstrap_that_cannot_be_is_refused() {
+        let said = |bootstrap: &str| {
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("all.yaml");
+            let proxy = format!(
+                "{{apiVersion: gateway.envoyproxy.io/v1alpha1, kind: EnvoyProxy, metadata: {{name: p}}, spec: \
+                 {{bootstrap: {bootstrap}}}}}"
+            );
+            let class = "{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: c}, spec: \
+                         {controllerName: portcullis.dev/gateway-controller, parametersRef: \
+                         {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: p}}}";
+            std::fs::write(&file, format!("{proxy}\n---\n{class}\n")).unwrap();
+            let found = Offline::read_for(bootstrap::engine(), &[file]).diagnostics();
+            let refused = found.iter().find(|found| found.rule.code == "PC0358");
+            refused.map(|found| found.message.clone())
+        };
+        assert_eq!(
+            said("{type: Merge, value: 'node: {id: x}'}").as_deref(),
+            Some("spec.bootstrap: node is not to be changed")
+        );
+        assert!(said("{type: Merge, value: '{'}").unwrap().starts_with("spec.bootstrap: value is no YAML: "));
+        assert_eq!(said("{type: Merge, value: 'stats_flush_interval: 3s'}"), None);
+    }
+}

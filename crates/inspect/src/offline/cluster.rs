@@ -1,0 +1,121 @@
+//! What a cluster holds at this moment.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portcullis_api::Kind;
+use portcullis_cluster::addresses::shown;
+use portcullis_cluster::{Batch, ConnectOptions, Feed, Observation, ProblemSubject, ReadProblem};
+use portcullis_controller::{Failure, bootstrap, connect, runtime};
+use portcullis_files::Sources;
+use portcullis_model::UpstreamScope;
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Resolver, Source};
+use portcullis_store::{Change, Report, Store};
+use tokio::time::timeout;
+
+use super::{Offline, names_envoy};
+
+/// How long the whole of a cluster may take to be read.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Reads a cluster once.
+pub(super) fn read(access: &ConnectOptions) -> Result<Offline, Failure> {
+    let batch = runtime()?.block_on(whole(access))?;
+    let mut store = Store::new();
+    store.apply(batch.changes);
+    store.apply(batch.seen.iter().filter_map(allotted));
+    let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
+    Ok(Offline { store, sources: Sources::default(), refusals: Vec::new(), resolver })
+}
+
+/// What serves a cluster, as far as its objects tell. Gateways of fleets too are looked at by the addresses that they have.
+fn engine(store: &Store) -> Engine {
+    // What the controller is told with --allow-backend is not known here.
+    let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
+    if !names_envoy(store) {
+        return Engine::native_in_cluster(scope);
+    }
+    let source = Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]);
+    Engine { source, placement: Placement::Machine, ..bootstrap::judging(Engine::envoy_fleets(scope)) }
+}
+
+/// The first batch that is whole, or what kept it from coming.
+async fn whole(access: &ConnectOptions) -> Result<Batch, Failure> {
+    let mut feed = Feed::start(connect(access).await?);
+    let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
+    let synced = async {
+        loop {
+            let batch = feed.next().await;
+            for ReadProblem { subject, message } in &batch.problems {
+                match message {
+                    Some(message) => problems.insert(subject.clone(), message.clone()),
+                    None => problems.remove(subject),
+                };
+            }
+            if batch.synced {
+                return batch;
+            }
+        }
+    };
+    if let Ok(batch) = timeout(PATIENCE, synced).await {
+        return Ok(batch);
+    }
+    let causes: Vec<String> =
+        problems.iter().map(|(subject, message)| format!("{subject}: {message}")).collect();
+    let causes = if causes.is_empty() { "the API server is silent".to_owned() } else { causes.join("; ") };
+    Err(Failure::new(format!("the cluster cannot be read: {causes}"))
+        .hint("`kubectl get gateways -A` with the same kubeconfig and context tells whether you may"))
+}
+
+/// The addresses that a Gateway has by its status: who allots them is the controller.
+fn allotted(seen: &Observation) -> Option<Change> {
+    let addresses = shown(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
+    (!addresses.is_empty()).then(|| Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_api::ObjectKey;
+    use portcullis_cluster::ObservedObject;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_gateway_keeps_the_addresses_that_its_status_shows() {
+        let seen = |kind, status: Value| {
+            let held = ObservedObject {
+                version: "v1",
+                uid: "u".into(),
+                resource_version: "1".into(),
+                generation: 1,
+                status: Some(portcullis_cluster::PackedJson::new(&status)),
+            };
+            Observation { key: ObjectKey::new(kind, "edge", "web"), held: Some(held) }
+        };
+        let status =
+            json!({"addresses": [{"type": "IPAddress", "value": "10.0.0.7"}, {"value": "lb.example.com"}]});
+        match allotted(&seen(Kind::Gateway, status.clone())) {
+            Some(Change::Report(Report::Allotted(gateway, addresses))) => {
+                assert_eq!(
+                    (gateway.to_string().as_str(), &*addresses),
+                    ("Gateway/edge/web", &["10.0.0.7".parse().unwrap()][..])
+                );
+            }
+            other => panic!("{other:?}"),
+        }
+        assert!(allotted(&seen(Kind::ListenerSet, status)).is_none());
+        assert!(allotted(&seen(Kind::Gateway, json!({}))).is_none());
+    }
+
+    #[test]
+    fn classes_of_envoy_are_ours_too() {
+        let (offline, _) = Offline::of(&format!(
+            "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata: {{name: e}}\n\
+             spec: {{controllerName: {ENVOY_CONTROLLER}}}\n"
+        ));
+        let resolver = Resolver::new(engine(&offline.store), &offline.store);
+        let judged: Vec<&ObjectKey> = resolver.resolved().statuses.keys().collect();
+        assert_eq!(judged, [&ObjectKey::new(Kind::GatewayClass, "", "e")]);
+    }
+}

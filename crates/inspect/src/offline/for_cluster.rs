@@ -1,0 +1,144 @@
+//! `check --for cluster`: manifests as a cluster would see them.
+//!
+//! Each Gateway gets its own proxies and the addresses that it asks for ([`addresses`]). What the manifests refer to and do
+//! not contain is replaced by a placeholder ([`external`]), so that everything else is validated as if it were there.
+
+mod addresses;
+mod external;
+mod noise;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use portcullis_api::listener::FromNamespaces;
+use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
+use portcullis_controller::{Failure, bootstrap};
+use portcullis_model::UpstreamScope;
+use portcullis_resolve::{Engine, Resolver, Source};
+use portcullis_store::{Change, Store};
+
+use super::parents::named_listeners;
+use super::{Offline, names_envoy};
+use crate::lint::EXTERNAL_OBJECT;
+use external::External;
+
+/// The parent of a ListenerSet or of a route does not exist.
+const PARENT_MISSING: [&str; 2] = ["PC0344", "PC0404"];
+const SET_NOT_ALLOWED: &str = "PC0340";
+const ROUTE_NOT_ALLOWED: &str = "PC0402";
+const ROUTE_NOT_SERVED: &str = "PC0405";
+const POLICY_TARGET_MISSING: &str = "PC0451";
+const KEY_EXCLUDED: &str = "PC0608";
+
+/// Manifests that are meant for a cluster, resolved.
+pub(crate) struct ForCluster {
+    /// The objects, placeholders included.
+    pub(crate) offline: Offline,
+    external: External,
+    /// One for each object that is referred to and absent.
+    absent: Vec<Diagnostic>,
+}
+
+impl ForCluster {
+    /// Reads files and folders, for Envoy if `envoy` is set or a class asks for it.
+    pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
+        let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
+        let mut store = Store::new();
+        store.apply(loaded.objects.into_iter().map(Change::Put));
+        let external = External::find(&store);
+        let absent = external.findings(&store, &loaded.diagnostics);
+        let engine = engine(envoy || names_envoy(&store));
+        let placeholders = external
+            .placeholders()
+            .map_err(|error| Failure::new(format!("cannot generate a placeholder certificate: {error}")))?;
+        store.apply(placeholders.into_iter().map(Change::Put));
+        store.apply(addresses::reports(&store));
+        let resolver = Resolver::new(engine, &store);
+        let offline = Offline { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver };
+        Ok(Self { offline, external, absent })
+    }
+
+    /// The findings that hold in a cluster, and those about absent objects.
+    pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
+        let kept = found.into_iter().filter(|finding| !self.is_void(finding));
+        let mut kept: Vec<Diagnostic> =
+            kept.map(|finding| noise::reworded(self.unless_labels_unknown(finding))).collect();
+        let undecided: BTreeSet<ObjectKey> = kept
+            .iter()
+            .filter(|one| one.rule == &EXTERNAL_OBJECT)
+            .filter_map(|one| one.object.clone())
+            .collect();
+        kept.retain(|finding| !self.follows_from_set(finding, &undecided));
+        kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.place(finding)));
+        kept
+    }
+
+    /// Whether a finding is about a placeholder or otherwise does not hold in a cluster.
+    fn is_void(&self, finding: &Diagnostic) -> bool {
+        let code = finding.rule.code;
+        let is_of_files = code.starts_with("PC01") || code.starts_with("PC02");
+        let is_placeholder = |key: &ObjectKey| self.external.contains(key);
+        noise::is_noise(finding, &self.offline.store)
+            || !is_of_files && finding.object.as_ref().is_some_and(is_placeholder)
+            || code == POLICY_TARGET_MISSING
+                && self.external.is_policy_target_of(finding, &self.offline.store)
+            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
+                && self.external.is_target_of(finding, &self.offline.store)
+    }
+
+    /// A namespace selector cannot be evaluated for a namespace that the files do not define.
+    fn unless_labels_unknown(&self, finding: Diagnostic) -> Diagnostic {
+        let Some(object) = finding.object.as_ref().filter(|_| self.depends_on_labels(&finding)) else {
+            return finding;
+        };
+        let namespace = ObjectKey::new(Kind::Namespace, "", &*object.namespace);
+        if self.offline.sources.locate(&namespace, &FieldPath::ROOT).is_some() {
+            return finding;
+        }
+        let message = format!(
+            "{namespace} is not in these files; its labels must match the parent's namespace selector"
+        );
+        Diagnostic { rule: &EXTERNAL_OBJECT, message, hint: None, ..finding }
+    }
+
+    fn depends_on_labels(&self, finding: &Diagnostic) -> bool {
+        let store = &self.offline.store;
+        match finding.rule.code {
+            ROUTE_NOT_ALLOWED => named_listeners(store, finding).is_some_and(|(_, listeners)| {
+                listeners
+                    .iter()
+                    .any(|(_, listener)| listener.allowed_routes.namespaces.from == FromNamespaces::Selector)
+            }),
+            SET_NOT_ALLOWED => {
+                let gateway = || {
+                    let set = finding.object.as_ref()?;
+                    let Object::ListenerSet(object) = store.get(set)? else { return None };
+                    let parent = &object.spec.parent_ref;
+                    let namespace = parent.namespace.as_deref().unwrap_or(&set.namespace);
+                    store.get(&ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
+                };
+                let Some(Object::Gateway(gateway)) = gateway() else { return false };
+                let allowed = gateway.spec.allowed_listeners.as_ref();
+                allowed.is_some_and(|allowed| allowed.namespaces.from == FromNamespaces::Selector)
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether a route's finding follows from a ListenerSet of which it is not known whether its Gateway takes it.
+    fn follows_from_set(&self, finding: &Diagnostic, undecided: &BTreeSet<ObjectKey>) -> bool {
+        finding.rule.code == ROUTE_NOT_SERVED
+            && named_listeners(&self.offline.store, finding)
+                .is_some_and(|(parent, _)| undecided.contains(&parent))
+    }
+}
+
+/// Fleets, for classes of any controller: manifests that were written for another one are checked as they are.
+fn engine(envoy: bool) -> Engine {
+    let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
+    let fleets =
+        if envoy { bootstrap::judging(Engine::envoy_fleets(scope)) } else { Engine::native_fleets(scope) };
+    Engine { source: Source::Files, ..fleets }.assuming_bound()
+}

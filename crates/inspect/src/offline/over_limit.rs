@@ -1,0 +1,21 @@
+//! Rules that Envoy cannot be given, as `check` reports them.
+
+use portcullis_api::{Diagnostic, FieldPath, Rule, Severity};
+use portcullis_controller::object;
+use portcullis_model::Model;
+use portcullis_xds::rules_over_limit;
+
+pub(crate) static OVER_LIMIT: Rule = Rule {
+    code: "PC0801",
+    severity: Severity::Error,
+    summary: "a match would make Envoy's route table too large, and is answered with 500",
+    hint: "remove \\b, \\B, and ^ or $ in the middle, from the regular expression, or give the route an exact hostname",
+};
+
+/// One for each such rule and listener.
+pub(crate) fn diagnostics(model: &Model) -> impl Iterator<Item = Diagnostic> {
+    rules_over_limit(model).into_iter().filter_map(|rule| {
+        let path = FieldPath::of("spec").field("rules").index(rule.index);
+        Some(Diagnostic::new(&OVER_LIMIT, path, rule.to_string()).about(object(&rule.route)?))
+    })
+}

@@ -1,0 +1,13 @@
+//! Findings and statuses as people and programs read them.
+
+mod diagnostics;
+mod paint;
+mod sarif;
+mod statuses;
+mod yaml;
+
+pub use diagnostics::{diagnostics_json, diagnostics_text, tally};
+pub use paint::{Paint, Painted};
+pub use sarif::sarif;
+pub use statuses::{statuses_json, statuses_text};
+pub use yaml::yaml;

@@ -1,0 +1,128 @@
+//! Colours, where somebody looks.
+
+use std::fmt::{self, Display};
+use std::io::IsTerminal;
+
+use anstyle::{AnsiColor, Style};
+use portcullis_proxy::escape;
+
+/// Colours for one stream: none unless it is a terminal and `NO_COLOR` is unset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Paint {
+    coloured: bool,
+}
+
+impl Paint {
+    /// Never colours.
+    pub const PLAIN: Self = Self { coloured: false };
+
+    /// For standard output.
+    pub fn stdout() -> Self {
+        Self::when(std::io::stdout().is_terminal())
+    }
+
+    /// For standard error.
+    pub fn stderr() -> Self {
+        Self::when(std::io::stderr().is_terminal())
+    }
+
+    fn when(terminal: bool) -> Self {
+        let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
+        Self { coloured: terminal && !refused && !dumb }
+    }
+
+    /// Bold red.
+    pub fn error<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(AnsiColor::Red.on_default().bold(), text)
+    }
+
+    pub(crate) fn warning<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(AnsiColor::Yellow.on_default().bold(), text)
+    }
+
+    pub(crate) fn info<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(AnsiColor::Blue.on_default().bold(), text)
+    }
+
+    pub(crate) fn good<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(AnsiColor::Green.on_default(), text)
+    }
+
+    /// Cyan.
+    pub fn hint<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(AnsiColor::Cyan.on_default(), text)
+    }
+
+    pub(crate) fn strong<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(Style::new().bold(), text)
+    }
+
+    pub(crate) fn faint<T: Display>(self, text: T) -> Painted<T> {
+        self.paint(Style::new().dimmed(), text)
+    }
+
+    /// Rendered lines with all control characters escaped but line breaks and, if there are any, colours.
+    pub fn sanitize(self, text: &str) -> String {
+        let mut clean = String::with_capacity(text.len());
+        let mut rest = text;
+        while let Some((plain, tail)) = rest.find(['\n', ESC]).map(|at| rest.split_at(at)) {
+            let is_break = tail.starts_with('\n');
+            let kept = if is_break { Some(1) } else { colour_len(tail).filter(|_| self.coloured) };
+            let (control, tail) = tail.split_at(kept.unwrap_or(1));
+            clean.push_str(&escape::line(plain));
+            clean.push_str(&if kept.is_some() { control.into() } else { escape::line(control) });
+            rest = tail;
+        }
+        clean + &escape::line(rest)
+    }
+
+    fn paint<T>(self, style: Style, text: T) -> Painted<T> {
+        Painted { style: if self.coloured { style } else { Style::new() }, text }
+    }
+}
+
+const ESC: char = '\u{1b}';
+
+/// The length in bytes of the colour sequence (SGR) that a text starts with, if it does.
+fn colour_len(text: &str) -> Option<usize> {
+    let digits = text.strip_prefix(ESC)?.strip_prefix('[')?;
+    let rest = digits.trim_start_matches(|char: char| char.is_ascii_digit()).strip_prefix('m')?;
+    Some(text.len() - rest.len())
+}
+
+/// A text in its colour, with its control characters escaped. Width and alignment apply to the text alone.
+pub struct Painted<T> {
+    style: Style,
+    text: T,
+}
+
+impl<T: Display> Display for Painted<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.style)?;
+        f.pad(&escape::line(&self.text.to_string()))?;
+        write!(f, "{:#}", self.style)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_line_breaks_and_wanted_colours_are_left_raw() {
+        let (coloured, text) =
+            (Paint { coloured: true }, "\u{1b}[31ma\u{1b}[0m\n\u{1b}]0;b\u{7}\u{1b}[2J\r\n");
+        assert_eq!(coloured.sanitize(text), "\u{1b}[31ma\u{1b}[0m\n\\u{1b}]0;b\\u{7}\\u{1b}[2J\\r\n");
+        assert_eq!(Paint::PLAIN.sanitize("\u{1b}[31ma\n"), "\\u{1b}[31ma\n");
+        assert_eq!(coloured.good("\u{1b}[8m\n").to_string(), "\u{1b}[32m\\u{1b}[8m\\n\u{1b}[0m");
+        let error = coloured.error("a").to_string();
+        assert_eq!(coloured.sanitize(&error), error);
+    }
+
+    #[test]
+    fn colours_appear_only_where_wanted_and_do_not_count_as_width() {
+        assert_eq!(format!("[{:<6}]", Paint::PLAIN.error("bad")), "[bad   ]");
+        assert_eq!(format!("[{:<6}]", Paint { coloured: true }.good("ok")), "[\u{1b}[32mok    \u{1b}[0m]");
+    }
+}

@@ -1,0 +1,66 @@
+//! YAML output.
+
+use portcullis_controller::Failure;
+use portcullis_proxy::escape;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use serde_saphyr::DoubleQuoted;
+
+/// A value as YAML, which YAML 1.1 reads alike.
+pub fn yaml(value: &Value) -> Result<String, Failure> {
+    if has_control_in_key(value) {
+        // The serializer cannot be made to quote a key; JSON is YAML too.
+        return Ok(escape::json(&format!("{value:#}\n")).into_owned());
+    }
+    let text = serde_saphyr::to_string(&Yaml(value));
+    let text = text.map_err(|error| Failure::new(format!("cannot write YAML: {error}")))?;
+    Ok(escape::json(&text).into_owned())
+}
+
+/// A value whose strings are in double quotes where they have control characters: YAML has escapes nowhere else.
+struct Yaml<'v>(&'v Value);
+
+impl Serialize for Yaml<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::String(text) if needs_escapes(text) => DoubleQuoted(text.as_str()).serialize(serializer),
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Yaml)),
+            Value::Object(fields) => {
+                serializer.collect_map(fields.iter().map(|(key, value)| (key, Yaml(value))))
+            }
+            other => other.serialize(serializer),
+        }
+    }
+}
+
+/// Line breaks alone need none, for a block scalar is indented.
+fn needs_escapes(text: &str) -> bool {
+    text.contains(|char| char != '\n' && escape::is_control(char))
+}
+
+fn has_control_in_key(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_control_in_key),
+        Value::Object(fields) => {
+            fields.iter().any(|(key, value)| needs_escapes(key) || has_control_in_key(value))
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn yaml_has_control_characters_as_escapes_in_keys_and_values() {
+        let value = json!({"a": ["\u{1b}[31m\nb", "c\u{202e}", "\u{9b}"], "lines": "one\ntwo\n"});
+        assert_eq!(
+            yaml(&value).unwrap(),
+            "a:\n- \"\\e[31m\\nb\"\n- \"c\\u202e\"\n- \"\\x9B\"\nlines: |\n  one\n  two\n"
+        );
+        assert_eq!(yaml(&json!({"a\u{202e}": 1})).unwrap(), "{\n  \"a\\u202e\": 1\n}\n");
+    }
+}

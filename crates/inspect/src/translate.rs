@@ -1,0 +1,64 @@
+//! The configuration that an engine would receive, as JSON with private keys redacted.
+//!
+//! Each function also returns the resolved manifests, which list the objects that were rejected, and fails only if the result
+//! cannot be built or serialized.
+
+use std::path::PathBuf;
+
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_controller::{Failure, bootstrap, metric_sinks};
+use portcullis_fleet::bootstrap::MetricSink;
+use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
+use portcullis_xds::{JsonError, ResourceType, Settings, Snapshot, Translator};
+use serde_json::{Map, Value, json};
+
+use crate::{Offline, render};
+
+/// The engine-neutral model.
+pub fn to_model(paths: &[PathBuf]) -> Result<(Value, Offline), Failure> {
+    let offline = Offline::read_for(Engine::native_from_files(), paths);
+    let json = serde_json::to_value(&*offline.resolver.resolved().model);
+    Ok((json.map_err(|error| Failure::new(error.to_string()))?, offline))
+}
+
+/// Envoy's xDS resources, with `port_offset` added to every listener port.
+pub fn to_xds(paths: &[PathBuf], port_offset: u16) -> Result<(Value, Offline), Failure> {
+    let offline = Offline::read_for(bootstrap::engine(), paths);
+    let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
+    let json = xds(translator.update(&offline.resolver.resolved().model));
+    Ok((json.map_err(|error| Failure::new(error.to_string()))?, offline))
+}
+
+/// Envoy's bootstrap, wrapped in an EnvoyProxy.
+pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), Failure> {
+    let (offline, engine) = (Offline::read_for(bootstrap::engine(), paths), bootstrap::engine());
+    let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
+    Ok((started_with(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
+}
+
+/// What an Envoy is started with, as an EnvoyProxy. Its sockets stand for those that it gets.
+fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, Failure> {
+    let written = render::yaml(&bootstrap::started_with(settings, sinks).map_err(Failure::new)?)?;
+    Ok(json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1",
+        "kind": "EnvoyProxy",
+        "metadata": { "name": "bootstrap" },
+        "spec": { "bootstrap": { "type": "Replace", "value": written } },
+    }))
+}
+
+/// What the types of Envoy's resources are called, in their order.
+const TITLES: [&str; 5] = ["secrets", "clusters", "endpoints", "listeners", "routes"];
+
+/// Envoy's resources by type, each type sorted by name.
+fn xds(snapshot: &Snapshot) -> Result<Value, JsonError> {
+    let mut types = Map::new();
+    for (kind, title) in ResourceType::ENVOY.into_iter().zip(TITLES) {
+        let resources = snapshot.of(kind).map(|resource| resource.json());
+        types.insert(title.to_owned(), Value::Array(resources.collect::<Result<_, _>>()?));
+    }
+    Ok(Value::Object(types))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,208 @@
+//! `portcullis controller`: the Kubernetes controller.
+
+use std::net::IpAddr;
+
+use clap::Args;
+use ipnet::IpNet;
+use portcullis_cluster::Candidate;
+use portcullis_controller::{
+    AddressConfig, ClusterController, Failure, NamespacedName, Translation, runtime,
+};
+use portcullis_proxy::ProxyOptions;
+
+use crate::exit::Outcome;
+use crate::logs::LogOptions;
+use crate::options::{
+    AccessOptions, DataPlaneOptions, FleetEngine, FleetOptions, Placing, UpstreamOptions, values,
+};
+
+/// Work in a cluster: serve its Gateways with the data plane in this process or with fleets of proxies, and write their statuses
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  portcullis controller --kubeconfig admin.conf --address-pool 198.51.100.0/26
+  portcullis controller --publish-service edge/load-balancer
+
+  portcullis controller --data-plane fleet
+  portcullis controller --data-plane fleet --engine native
+
+In a pod the ServiceAccount is used; deploy/ has manifests with the permissions that it needs.")]
+pub(crate) struct Controller {
+    #[command(flatten)]
+    access: AccessOptions,
+    /// Networks, separated by commas, from which each Gateway gets an address of its own
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network, conflicts_with_all = ["publish_service", "node_address"])]
+    address_pool: Vec<IpNet>,
+    /// A Service whose addresses are those of the Gateways, because it leads to this node
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    publish_service: Option<NamespacedName>,
+    /// Addresses of this node for Gateways that ask for none, separated by commas (default: those of its default routes)
+    #[arg(long, value_name = "IP", value_delimiter = ',')]
+    node_address: Vec<IpAddr>,
+    #[command(flatten)]
+    upstreams: UpstreamOptions,
+    /// The Lease by which controllers agree who writes (default: portcullis in the pod's namespace)
+    #[arg(long, value_name = "NAMESPACE/NAME")]
+    lease: Option<NamespacedName>,
+    /// What serves
+    #[arg(long = "data-plane", value_name = "WHAT", value_enum, default_value = "embedded")]
+    placing: Placing,
+    #[command(flatten)]
+    fleets: FleetOptions,
+    #[command(flatten)]
+    data_plane: DataPlaneOptions,
+    #[command(flatten)]
+    logs: LogOptions,
+}
+
+impl Controller {
+    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+        self.logs.start()?;
+        let addresses = AddressConfig {
+            pool: self.address_pool.clone(),
+            publish_service: self.publish_service.clone(),
+            node: self.node_address.clone(),
+        };
+        let controller =
+            ClusterController { access: self.access.access(), candidate: self.candidate(), addresses };
+        match self.placing {
+            Placing::Embedded => {
+                let drain = self.data_plane.overrides().drain(None);
+                runtime()?.block_on(controller.run_embedded(self.embedded()?, drain))?;
+            }
+            Placing::Fleet => {
+                let config = self.fleets.config(self.fleets()?, self.upstreams.scope(), self.told_on());
+                runtime()?.block_on(controller.run_fleets(&config, self.proxy()?))?;
+            }
+        }
+        Ok(Outcome::Clean)
+    }
+
+    /// What the proxy that serves is started with.
+    ///
+    /// # Errors
+    /// For options of fleets: none is passed over in silence.
+    fn embedded(&self) -> Result<ProxyOptions, Failure> {
+        match self.fleets.given() {
+            None => self.proxy(),
+            Some(option) => {
+                let failure = Failure::usage(format!("{option} is about fleets"));
+                Err(failure.hint(format!("add --data-plane fleet, or leave out {option}")))
+            }
+        }
+    }
+
+    /// What a proxy is started with.
+    fn proxy(&self) -> Result<ProxyOptions, Failure> {
+        Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? })
+    }
+
+    /// How fleets are given what they serve.
+    ///
+    /// # Errors
+    /// For options that make no sense with fleets: none is passed over in silence.
+    fn fleets(&self) -> Result<Translation, Failure> {
+        let engine = self.fleets.engine();
+        let of_process = self.data_plane.of_process().filter(|_| engine == FleetEngine::Native);
+        let senseless = [
+            ("--address-pool", !self.address_pool.is_empty()),
+            ("--publish-service", self.publish_service.is_some()),
+            ("--workers", self.data_plane.has_workers()),
+            (of_process.unwrap_or_default(), of_process.is_some()),
+        ];
+        if let Some((option, _)) = senseless.into_iter().find(|(_, given)| *given) {
+            let failure = Failure::usage(format!("{option} makes no sense with --data-plane fleet"));
+            return Err(failure
+                .hint("the Services of a fleet say where it is reached, and its EnvoyProxy how it runs"));
+        }
+        match engine {
+            FleetEngine::Envoy => self.data_plane.envoy(0).map(Translation::Envoy),
+            FleetEngine::Native if self.fleets.has_envoy_image() => {
+                let failure =
+                    Failure::usage("--envoy-image is about Envoys, of which --engine native has none");
+                Err(failure.hint("--image is the image of our own proxies"))
+            }
+            FleetEngine::Native => {
+                self.data_plane.proxy(0)?; // what fleets could not be started with is told here
+                Ok(Translation::Native)
+            }
+        }
+    }
+
+    /// What the proxies of a native fleet are told as well.
+    fn told_on(&self) -> Vec<String> {
+        [self.upstreams.arguments(), self.data_plane.arguments()].concat()
+    }
+
+    /// How this controller stands for election.
+    fn candidate(&self) -> Candidate {
+        let NamespacedName { namespace, name } =
+            self.lease.clone().unwrap_or_else(|| NamespacedName::here("portcullis"));
+        let host = std::env::var("POD_NAME")
+            .unwrap_or_else(|_| rustix::system::uname().nodename().to_string_lossy().into_owned());
+        // Two on one host, or a pod that was started again, are two candidates.
+        let identity = format!("{host}_{}_{}", std::process::id(), jiff::Timestamp::now().as_millisecond());
+        Candidate { namespace, name, identity }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        controller: Controller,
+    }
+
+    fn parse(line: &str) -> Result<Controller, clap::Error> {
+        let words = std::iter::once("controller").chain(line.split_whitespace());
+        Line::try_parse_from(words).map(|line| line.controller)
+    }
+
+    #[test]
+    fn the_lease_has_a_namespace_and_every_candidate_a_name_of_its_own() {
+        let one = parse("--lease edge/lock").unwrap().candidate();
+        assert_eq!((one.namespace.as_str(), one.name.as_str()), ("edge", "lock"));
+        assert!(one.identity.contains(&std::process::id().to_string()));
+        for wrong in ["--lease lock", "--lease /x", "--lease a/b/c", "--publish-service x"] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    /// Options of the one data plane say nothing to the other.
+    #[test]
+    fn options_fit_what_serves() {
+        for line in ["--xds-listen [::]:1", "--xds-certificates /x", "--image a", "--xds-ca-overlap 1s"] {
+            assert!(parse(line).unwrap().embedded().is_err(), "{line}");
+            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleets().is_ok(), "{line}");
+        }
+        for line in
+            ["--address-pool 10.0.0.0/24", "--publish-service a/b", "--workers 2", "--trusted-proxies ::/0"]
+        {
+            assert!(parse(line).unwrap().embedded().is_ok(), "{line}");
+            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleets().is_err(), "{line}");
+        }
+        for line in
+            ["--workers 2", "--node a", "--drain-delay 1s", "--envoy-image a", "--publish-service a/b"]
+        {
+            let native = parse(&format!("--data-plane fleet --engine native {line}")).unwrap();
+            assert!(native.fleets().is_err(), "{line}");
+        }
+        let native =
+            parse("--data-plane fleet --engine native --trusted-proxies ::/0 --allow-backend ::1").unwrap();
+        assert!(matches!(native.fleets(), Ok(Translation::Native)));
+        assert_eq!(native.told_on(), ["--allow-backend=::1/128", "--trusted-proxies=::/0"]);
+        assert!(parse("--engine native").unwrap().embedded().is_err());
+        assert!(parse("--data-plane fleet --xds-certificates /x --xds-secret a/b").is_err());
+    }
+
+    #[test]
+    fn addresses_come_from_one_place() {
+        assert!(parse("--address-pool 10.0.0.0/24 --publish-service a/b").is_err());
+        assert!(parse("--address-pool 10.0.0.0/24 --node-address 10.0.0.1").is_err());
+        assert!(parse("--publish-service a/b --node-address 10.0.0.1").is_ok());
+    }
+}

@@ -1,0 +1,76 @@
+//! The reference of limits.
+
+mod input;
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use portcullis_model::MAX_PATH_VARIANTS;
+use portcullis_proxy::{LimitValue, Limits, LogWriter};
+use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
+
+pub(super) fn page() -> String {
+    let mut page = String::from(
+        "# Limits and timeouts\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
+         `portcullis run --limit NAME=VALUE` sets each of these, as in `--limit head-timeout=5s`. Times are written\n\
+         `500ms`, `10s`, `2m`; sizes in bytes, or with `Ki`, `Mi`, `Gi`. Every refusal is counted by its reason in\n\
+         `/metrics`.\n\n| limit | default | what it bounds, and why by this much |\n|---|---|---|\n",
+    );
+    for limit in Limits::table() {
+        let range = limit.range.map_or_else(String::new, |(least, most)| format!(" From {least} to {most}."));
+        let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
+    }
+    page.push_str(&input::section());
+    page.push_str(&paths());
+    page.push_str(&output());
+    page.push_str(&envoy());
+    page
+}
+
+/// The fixed limit of the check for ambiguous paths.
+fn paths() -> String {
+    format!(
+        "\n## Paths\n\nOn a listener with a protected rule, a path with more than {MAX_PATH_VARIANTS} \
+         [variants](../tasks/external-auth.md#ambiguous-paths) gets 400. This is fixed.\n"
+    )
+}
+
+/// The fixed limits of the log and of statuses.
+fn output() -> String {
+    let bytes = |bytes| value(LimitValue::Bytes(bytes));
+    format!(
+        "\n## The log and statuses\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
+         | {} | Lines that wait to be written to the process's log; more are lost, and counted. |\n\
+         | {} | The wait for queued lines at shutdown: once for the access logs, once for the log. |\n\
+         | {} | A condition's message, as in the Kubernetes API. A longer one ends in `... (truncated)`. |\n\
+         | {} | All messages of one object's status, so that the object fits into etcd. The longest are truncated first. |\n",
+        bytes(LogWriter::PROCESS_LOG_BYTES),
+        value(LimitValue::Time(LogWriter::FLUSH_TIMEOUT)),
+        bytes(MAX_MESSAGE_BYTES),
+        bytes(MAX_STATUS_MESSAGE_BYTES),
+    )
+}
+
+/// The fixed limits that hold with Envoy alone.
+fn envoy() -> String {
+    format!(
+        "\n## With Envoy\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
+         | {} | Matches that one listener repeats for [regular expressions that need a list](../tasks/envoy.md#size-of-the-configuration). \
+         Past it those are answered with 500 (PC0801). |\n\
+         | {} | Lines of a local Envoy that wait for one pipe, FIFO or device; more are lost, and that is logged. |\n",
+        portcullis_xds::LIST_COPIES,
+        value(LimitValue::Bytes(portcullis_controller::ENVOY_LOG_QUEUE_BYTES)),
+    )
+}
+
+fn value(value: LimitValue) -> String {
+    match value {
+        LimitValue::Time(Duration::ZERO) | LimitValue::Bytes(0) => "off".to_owned(),
+        LimitValue::Time(time) if time.subsec_millis() == 0 => format!("{} s", time.as_secs()),
+        LimitValue::Time(time) => format!("{} ms", time.as_millis()),
+        LimitValue::Bytes(bytes) if bytes % (1 << 20) == 0 => format!("{} MiB", bytes >> 20),
+        LimitValue::Bytes(bytes) if bytes % (1 << 10) == 0 => format!("{} KiB", bytes >> 10),
+        LimitValue::Bytes(bytes) => format!("{bytes} bytes"),
+        LimitValue::Count(count) => count.to_string(),
+    }
+}

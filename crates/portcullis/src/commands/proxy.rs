@@ -1,0 +1,60 @@
+//! `portcullis proxy`: one native proxy of a fleet.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use portcullis_controller::{Failure, RemoteProxy, runtime};
+use portcullis_proxy::ProxyOptions;
+
+use crate::exit::Outcome;
+use crate::logs::LogOptions;
+use crate::options::{DataPlaneOptions, UpstreamOptions, values};
+
+/// Serve what a controller gives: the proxy of a fleet, which reads no resources itself
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  portcullis proxy --controller 192.0.2.1:18000 --node-id edge/web-0 --cluster edge/web
+
+A controller with `--data-plane fleet --engine native` starts these in pods. A proxy is ready
+once it serves a complete configuration, and serves on when controllers are gone.")]
+pub(crate) struct Proxy {
+    /// Where the controllers are
+    #[arg(long, value_name = "HOST:PORT", value_parser = values::host_and_port)]
+    controller: (String, u16),
+    /// A folder with ca.crt, tls.crt and tls.key, by which controller and proxy know each other; read again when they change
+    #[arg(long, value_name = "FOLDER", default_value = "/etc/portcullis/xds")]
+    certificates: PathBuf,
+    /// What this proxy is called, unlike any other
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    node_id: String,
+    /// The fleet whose configuration it serves: NAMESPACE/NAME of a Gateway, or the name of a GatewayClass that merges its Gateways
+    #[arg(long, value_name = "FLEET", value_parser = NonEmptyStringValueParser::new())]
+    cluster: String,
+    /// Where the last complete configuration is kept, with its keys, for a start without a controller
+    #[arg(long, value_name = "FOLDER", default_value = "/var/lib/portcullis")]
+    state_dir: PathBuf,
+    #[command(flatten)]
+    upstreams: UpstreamOptions,
+    #[command(flatten)]
+    data_plane: DataPlaneOptions,
+    #[command(flatten)]
+    logs: LogOptions,
+}
+
+impl Proxy {
+    pub(crate) fn run(self) -> Result<Outcome, Failure> {
+        self.logs.start()?;
+        let options = ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? };
+        let proxy = RemoteProxy {
+            controller: self.controller,
+            certificates: self.certificates,
+            node_id: self.node_id,
+            cluster: self.cluster,
+            state_dir: self.state_dir,
+            drain: self.data_plane.overrides().drain(None),
+        };
+        runtime()?.block_on(proxy.run(options))?;
+        Ok(Outcome::Clean)
+    }
+}

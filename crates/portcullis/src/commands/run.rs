@@ -1,0 +1,184 @@
+//! `portcullis run`: a standalone gateway, configured from files.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use clap::Args;
+use portcullis_api::{Diagnostic, Severity};
+use portcullis_controller::{Failure, Manifests, Standalone, Startup, runtime};
+use portcullis_inspect::banner::{banner, logs_to_stdout};
+use portcullis_inspect::render::{Paint, diagnostics_text, tally};
+use portcullis_proxy::ProxyOptions;
+use portcullis_xds::Settings;
+
+use crate::exit::Outcome;
+use crate::logs::{self, LogOptions};
+use crate::options::{DataPlaneOptions, values};
+use crate::output;
+
+/// Serve the resources in files and folders, and reload them when they change
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  portcullis run examples/quickstart --echo --port-offset 18000
+  portcullis run /etc/portcullis --bind 192.0.2.1 --access-log json --drain-delay 5s
+  portcullis run /etc/portcullis --envoy /usr/local/bin/envoy
+
+SIGTERM and SIGINT drain, a second one ends at once. SIGHUP and SIGUSR1 reopen the access log's file.")]
+pub(crate) struct Run {
+    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<PathBuf>,
+    /// Addresses for Gateways that ask for none, separated by commas (default: all)
+    #[arg(long, value_name = "IP", value_delimiter = ',')]
+    bind: Vec<IpAddr>,
+    /// Added to every listener's port, so that no privileges are needed; redirects carry it
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = values::port_offset)]
+    port_offset: u16,
+    /// Let a small backend stand in for every Service without endpoints; it answers with the request as JSON
+    #[arg(long, value_name = "IP[:PORT]", num_args = 0..=1, default_missing_value = "127.0.0.1")]
+    echo: Option<EchoAddress>,
+    /// Take the listening sockets over from the process that was started with the same SOCKET, if there is one; then
+    /// wait there for the next
+    #[arg(long, value_name = "SOCKET")]
+    takeover: Option<PathBuf>,
+    /// Serve with a local Envoy that Portcullis starts and configures: the path of its binary (1.40 or later)
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "takeover")]
+    envoy: Option<PathBuf>,
+    #[command(flatten)]
+    data_plane: DataPlaneOptions,
+    #[command(flatten)]
+    logs: LogOptions,
+}
+
+impl Run {
+    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+        let level = self.logs.start()?;
+        let runtime = runtime()?;
+        let _context = runtime.enter();
+        let engine = match &self.envoy {
+            Some(program) => EngineOptions::Envoy(program, self.data_plane.envoy(self.port_offset)?),
+            None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
+        };
+        let manifests = Manifests::watch(&self.paths)?;
+        if manifests.diagnostics().iter().any(Diagnostic::is_error) {
+            return Ok(refuse(manifests.diagnostics()));
+        }
+        let (gateway, print_banner) = (self.gateway(), |startup: &Startup| self.print_banner(startup));
+        match engine {
+            EngineOptions::Native(options) => {
+                level.set(manifests.native_log_level().as_deref());
+                runtime.block_on(gateway.run_native(manifests, *options, print_banner))?;
+            }
+            EngineOptions::Envoy(program, settings) => {
+                let admin = self.data_plane.admin();
+                runtime.block_on(gateway.run_envoy(manifests, program, settings, admin, print_banner))?;
+            }
+        }
+        Ok(Outcome::Clean)
+    }
+
+    fn gateway(&self) -> Standalone {
+        Standalone {
+            bind: self.bind.clone(),
+            port_offset: self.port_offset,
+            echo: self.echo.map(|address| address.0),
+            takeover: self.takeover.clone(),
+            proxy_protocol_ports: self.data_plane.proxy_protocol_ports().to_vec(),
+            overrides: self.data_plane.overrides(),
+        }
+    }
+
+    /// Prints to standard output, unless a machine-readable access log goes there.
+    fn print_banner(&self, startup: &Startup) -> Result<(), Failure> {
+        if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&startup.model) {
+            self.logs.announce(|paint| banner(startup, paint));
+            return Ok(());
+        }
+        logs::print(&banner(startup, Paint::stdout()))
+            .map_err(|error| Failure::new(format!("cannot start a thread: {error}")))
+    }
+}
+
+/// The validated options of the chosen engine.
+enum EngineOptions<'a> {
+    Native(Box<ProxyOptions>),
+    Envoy(&'a Path, Settings),
+}
+
+/// Prints all that is wrong at once; nothing is served. Notes are for `check`.
+fn refuse(diagnostics: &[Diagnostic]) -> Outcome {
+    let is_wrong = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
+    let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_wrong).cloned().collect();
+    // Not queued, so that a slow reader gets all of it. No signal is handled yet, so SIGTERM ends the wait.
+    logs::flush();
+    output::print_error(&format!(
+        "{}{}: nothing is served\n",
+        diagnostics_text(&wrong, Paint::stderr()),
+        tally(&wrong)
+    ));
+    Outcome::Refused
+}
+
+/// Where stand-ins listen. With a port, the first takes that and the others those that follow it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct EchoAddress(SocketAddr);
+
+impl FromStr for EchoAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let address = text.parse().or_else(|_| text.parse().map(|ip: IpAddr| SocketAddr::new(ip, 0)));
+        address.map(Self).map_err(|_| {
+            "expected nothing, or an address, best written --echo=127.0.0.1:3000; paths stand before --echo".to_owned()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        run: Run,
+    }
+
+    fn parse(line: &str) -> Result<Run, clap::Error> {
+        Line::try_parse_from(std::iter::once("run").chain(line.split_whitespace())).map(|line| line.run)
+    }
+
+    #[test]
+    fn the_shortest_line_has_the_documented_defaults() {
+        let run = parse("dir").unwrap();
+        assert_eq!(run.echo, None);
+        let proxy = run.data_plane.proxy(run.port_offset).unwrap();
+        assert_eq!(proxy.port_offset, 0);
+    }
+
+    #[test]
+    fn addresses_to_bind_and_paths_are_demanded_and_checked() {
+        for wrong in ["d --bind nowhere", ""] {
+            assert!(parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn echo_may_have_an_address_and_does_not_take_a_path_for_one() {
+        let run = parse("dir --echo --workers 1").unwrap();
+        assert_eq!(run.echo, Some(EchoAddress("127.0.0.1:0".parse().unwrap())));
+        assert_eq!(parse("dir --echo [::1]:3000").unwrap().echo.unwrap().0, "[::1]:3000".parse().unwrap());
+        assert_eq!(parse("dir --echo=10.0.0.1").unwrap().echo.unwrap().0, "10.0.0.1:0".parse().unwrap());
+        let taken = parse("--echo dir").unwrap_err().to_string();
+        assert_eq!(
+            taken.lines().next(),
+            Some(
+                "error: invalid value 'dir' for '--echo [<IP[:PORT]>]': expected nothing, or an address, best written \
+                 --echo=127.0.0.1:3000; paths stand before --echo"
+            )
+        );
+    }
+}

@@ -1,0 +1,63 @@
+//! `portcullis status`: the conditions of each object.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use portcullis_controller::{Failure, conditions};
+use portcullis_inspect::render::{Paint, statuses_json, statuses_text};
+
+use crate::exit::{self, Outcome};
+use crate::options::AccessOptions;
+use crate::output;
+
+/// Show the status of each object as it would be written to a cluster, if every port could be bound
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  portcullis status examples/quickstart
+  portcullis status -o json - < gateway.yaml
+  portcullis status --context staging")]
+pub(crate) struct Status {
+    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    #[arg(value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
+    paths: Vec<PathBuf>,
+    #[command(flatten)]
+    access: AccessOptions,
+    /// For whom to print it
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Text,
+    Json,
+    Yaml,
+}
+
+impl Status {
+    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+        let offline = self.access.read_cluster_or(&self.paths)?;
+        let items = conditions::snapshot(offline.resolver.resolved());
+        match self.output {
+            Format::Text => output::print(&statuses_text(&items, Paint::stdout()))?,
+            Format::Json => output::print_json(&statuses_json(&items))?,
+            Format::Yaml => output::print_yaml(&statuses_json(&items))?,
+        }
+        Ok(exit::report_rejected(offline))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    /// kubectl reads YAML 1.1, to which a plain `True` or `on` is a boolean.
+    #[test]
+    fn words_that_yaml_takes_for_something_else_are_quoted() {
+        let text = portcullis_inspect::render::yaml(
+            &json!({"status": "True", "name": "on", "port": "80", "plain": "web"}),
+        )
+        .unwrap();
+        assert_eq!(text.trim_end(), "name: \"on\"\nplain: web\nport: \"80\"\nstatus: \"True\"");
+    }
+}

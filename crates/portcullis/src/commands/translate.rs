@@ -1,0 +1,62 @@
+//! `portcullis translate`: what a data plane would get.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use portcullis_controller::Failure;
+use portcullis_inspect::translate;
+
+use crate::exit::{self, Outcome};
+use crate::options::values;
+use crate::output;
+
+/// Show what a data plane would get, without keys
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  portcullis translate --to xds examples/quickstart
+  portcullis translate --to model examples/quickstart
+  portcullis translate --to bootstrap examples/quickstart
+  portcullis translate --to xds -o json - < gateway.yaml")]
+pub(crate) struct Translate {
+    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<PathBuf>,
+    /// What to show: xds is Envoy's resources by type, model what every engine reads, bootstrap what an Envoy is started with,
+    /// as an EnvoyProxy that says so
+    #[arg(long, value_name = "FORM")]
+    to: Form,
+    /// Added to every listener's port in xds; the model has the ports that Gateways name
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = values::port_offset)]
+    port_offset: u16,
+    /// How to write it
+    #[arg(short, long, value_name = "FORMAT", default_value = "yaml")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Form {
+    Bootstrap,
+    Model,
+    Xds,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Yaml,
+    Json,
+}
+
+impl Translate {
+    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+        let (json, offline) = match self.to {
+            Form::Bootstrap => translate::to_bootstrap(&self.paths)?,
+            Form::Model => translate::to_model(&self.paths)?,
+            Form::Xds => translate::to_xds(&self.paths, self.port_offset)?,
+        };
+        match self.output {
+            Format::Yaml => output::print_yaml(&json)?,
+            Format::Json => output::print_json(&json)?,
+        }
+        Ok(exit::report_rejected(offline))
+    }
+}

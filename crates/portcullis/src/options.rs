@@ -1,0 +1,14 @@
+//! Option groups and value parsers that the commands share.
+
+mod cluster;
+mod data_plane;
+mod fleet;
+mod locality;
+mod upstreams;
+pub(crate) mod values;
+
+pub(crate) use cluster::AccessOptions;
+pub(crate) use data_plane::DataPlaneOptions;
+pub(crate) use fleet::{FleetEngine, FleetOptions, Placing};
+pub(crate) use locality::LocalityOptions;
+pub(crate) use upstreams::UpstreamOptions;

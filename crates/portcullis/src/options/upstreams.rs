@@ -1,0 +1,96 @@
+//! Where backends may be, told by an option of every command that serves a cluster's Gateways.
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::Args;
+use ipnet::IpNet;
+use portcullis_model::UpstreamScope;
+
+use crate::options::values;
+
+/// What backends may be beyond the network.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct UpstreamOptions {
+    /// Let backends be in these networks, or be sockets of this machine, though it is loopback or link-local
+    #[arg(long, value_name = "CIDR|unix", value_delimiter = ',')]
+    allow_backend: Vec<AllowedBackend>,
+}
+
+impl UpstreamOptions {
+    pub(crate) fn scope(&self) -> UpstreamScope {
+        let networks = self.allow_backend.iter().filter_map(|allowed| match allowed {
+            AllowedBackend::Network(network) => Some(*network),
+            AllowedBackend::Unix => None,
+        });
+        let unix = self.allow_backend.contains(&AllowedBackend::Unix);
+        UpstreamScope::Network { allowed: networks.collect(), unix }
+    }
+
+    /// The same for another process.
+    pub(crate) fn arguments(&self) -> Vec<String> {
+        self.allow_backend.iter().map(|allowed| format!("--allow-backend={allowed}")).collect()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AllowedBackend {
+    Network(IpNet),
+    Unix,
+}
+
+impl FromStr for AllowedBackend {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "unix" {
+            return Ok(Self::Unix);
+        }
+        let network = values::network(text).map(Self::Network);
+        network.map_err(|expected| format!("{expected}, or unix"))
+    }
+}
+
+impl fmt::Display for AllowedBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Network(network) => network.fmt(f),
+            Self::Unix => f.write_str("unix"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        upstreams: UpstreamOptions,
+    }
+
+    fn parse(words: &[&str]) -> Result<UpstreamOptions, clap::Error> {
+        Line::try_parse_from(std::iter::once("serve").chain(words.iter().copied())).map(|line| line.upstreams)
+    }
+
+    #[test]
+    fn backends_are_guarded_unless_told_otherwise() {
+        assert_eq!(parse(&[]).unwrap().scope(), UpstreamScope::Network { allowed: [].into(), unix: false });
+        let open = parse(&["--allow-backend", "127.0.0.0/8,169.254.1.1,unix"]).unwrap();
+        let networks = ["127.0.0.0/8", "169.254.1.1/32"].map(|network| network.parse().unwrap());
+        assert_eq!(open.scope(), UpstreamScope::Network { allowed: networks.into(), unix: true });
+        assert!(parse(&["--allow-backend", "all"]).is_err());
+    }
+
+    /// What one process is told it tells another.
+    #[test]
+    fn arguments_say_the_same() {
+        let told = parse(&["--allow-backend", "127.0.0.0/8,::1,unix"]).unwrap();
+        let arguments = told.arguments();
+        let again = parse(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
+        assert_eq!(again.scope(), told.scope());
+    }
+}

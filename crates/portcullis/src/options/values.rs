@@ -1,0 +1,69 @@
+//! Values of options.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+pub(crate) use portcullis_controller::parse_duration as duration;
+
+/// A port.
+pub(crate) fn port(text: &str) -> Result<u16, String> {
+    ports(text, 1)
+}
+
+/// What is added to ports.
+pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
+    ports(text, 0)
+}
+
+fn ports(text: &str, least: u16) -> Result<u16, String> {
+    let number = text.parse().ok().filter(|number| *number >= least);
+    number.ok_or_else(|| format!("expected a number from {least} to {}", u16::MAX))
+}
+
+/// A network, or the one of an address alone.
+pub(crate) fn network(text: &str) -> Result<IpNet, String> {
+    let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+    network.map_err(|_| "expected a network such as 10.0.0.0/8, or an address".to_owned())
+}
+
+/// A server and its port.
+pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let host = |host: &str| host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    match parts {
+        Some((name, port)) if !name.is_empty() && port > 0 => Ok((host(name), port)),
+        _ => Err("expected HOST:PORT".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_have_a_range() {
+        assert_eq!((port("1"), port("65535"), port_offset("0")), (Ok(1), Ok(65_535), Ok(0)));
+        for wrong in ["0", "65536", "-1", "http", ""] {
+            assert_eq!(port(wrong), Err("expected a number from 1 to 65535".to_owned()), "{wrong}");
+        }
+        assert_eq!(port_offset("65536"), Err("expected a number from 0 to 65535".to_owned()));
+    }
+
+    #[test]
+    fn a_server_is_a_name_or_an_address_and_a_port() {
+        let of = |host: &str, port: u16| Ok((host.to_owned(), port));
+        assert_eq!(host_and_port("portcullis-xds.edge.svc:18000"), of("portcullis-xds.edge.svc", 18_000));
+        assert_eq!(host_and_port("[::1]:1"), of("::1", 1));
+        for wrong in ["", "a", ":1", "a:", "a:0", "a:65536"] {
+            assert!(host_and_port(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn an_address_is_the_network_of_itself() {
+        assert_eq!(network("10.1.0.0/16").unwrap().to_string(), "10.1.0.0/16");
+        assert_eq!(network("10.0.0.1").unwrap().to_string(), "10.0.0.1/32");
+        assert_eq!(network("::1").unwrap().to_string(), "::1/128");
+        assert!(network("1.2.3.4/33").is_err());
+    }
+}
