@@ -1,12 +1,12 @@
-//! [`Bucket`]: a question with many answers.
+//! [`Bucket`]: a key into the store's secondary indexes.
 
 use portcullis_api::{Kind, ObjectKey};
 use std::sync::Arc;
 
 /// The objects of one kind that have something in common.
 ///
-/// A bucket changes when an object enters or leaves it. That a member itself has changed is told by the
-/// member's key.
+/// A bucket changes when an object enters or leaves it. A change to a member itself is reported under the member's
+/// key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
     /// The kind of the members.
@@ -18,17 +18,17 @@ pub struct Bucket {
 /// What the members of a [`Bucket`] have in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum By {
-    /// Their kind alone.
+    /// Only their kind.
     Kind,
-    /// They live in this namespace.
+    /// They are in this namespace.
     Namespace(Arc<str>),
     /// Gateways that name this GatewayClass.
     Class(Arc<str>),
-    /// They attach to this object: routes by `parentRefs`, ListenerSets by `parentRef`, policies by
-    /// `targetRefs`, EndpointSlices by their label `kubernetes.io/service-name`.
+    /// They attach to this object: routes by `parentRefs`, ListenerSets by `parentRef`, policies by `targetRefs`,
+    /// EndpointSlices by their `kubernetes.io/service-name` label.
     Parent(ObjectKey),
-    /// They refer to this object otherwise: `backendRefs`, `certificateRefs`, `caCertificateRefs`,
-    /// `parametersRef`, the references within filters.
+    /// They refer to this object in another way: by `backendRefs`, `certificateRefs`, `caCertificateRefs`,
+    /// `parametersRef`, or a reference in a filter.
     Reference(ObjectKey),
     /// Routes with a regular expression that may have a counted repetition: it contains a `{`.
     Repetitions,

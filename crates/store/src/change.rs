@@ -1,4 +1,4 @@
-//! What goes into a store, and what has then changed.
+//! The changes that are applied to a store, and the resulting change set.
 
 use crate::{Bucket, Report, ReportKey};
 use hashbrown::HashSet;
@@ -7,26 +7,26 @@ use portcullis_api::{Object, ObjectKey};
 /// One change to apply.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// An object is there, or has changed.
+    /// Adds or replaces an object.
     Put(Object),
-    /// An object is gone.
+    /// Removes an object.
     Remove(ObjectKey),
-    /// An engine said something.
+    /// Adds or replaces a report.
     Report(Report),
-    /// What an engine said no longer holds, and nothing new is known.
+    /// Removes a report.
     Retract(ReportKey),
 }
 
 /// What differs between the store before and after [`Store::apply`](crate::Store::apply).
 ///
-/// Only the net difference counts: an object that is removed and put again unchanged is not in it.
+/// Only the net difference counts: an object that is removed and added again unchanged is not included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChangeSet {
     /// Objects that were added, changed or removed.
     pub objects: HashSet<ObjectKey, foldhash::fast::RandomState>,
     /// Buckets that an object entered or left.
     pub buckets: HashSet<Bucket, foldhash::fast::RandomState>,
-    /// Objects that attached to a parent or left it, each after that parent.
+    /// The `(parent, child)` pairs in which the child attached to the parent or detached from it.
     pub moved: HashSet<(ObjectKey, ObjectKey), foldhash::fast::RandomState>,
     /// Reports that are new, changed or retracted.
     pub reports: HashSet<ReportKey, foldhash::fast::RandomState>,
@@ -38,10 +38,10 @@ impl ChangeSet {
         self.objects.is_empty() && self.buckets.is_empty() && self.reports.is_empty()
     }
 
-    /// Adds what a later change set names.
+    /// Merges a later change set into this one.
     pub fn merge(&mut self, later: Self) {
         if self.is_empty() {
-            *self = later; // that of a start names everything, and a copy would be made when memory is at its peak
+            *self = later; // the initial set names everything, and copying it would raise peak memory
             return;
         }
         self.objects.extend(later.objects);

@@ -1,7 +1,7 @@
-//! The buckets and who is in them.
+//! The secondary index: each bucket's members.
 
 use crate::bucket::{Bucket, By};
-use crate::{Refusal, each_regular_expression, references};
+use crate::{AdmissionError, each_regular_expression, references};
 use hashbrown::{HashMap, HashSet};
 use portcullis_api::admission::salvage::salvage;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    /// No bucket here is empty.
+    /// Empty buckets are removed.
     members: HashMap<Bucket, BTreeSet<ObjectKey>, foldhash::fast::RandomState>,
 }
 
@@ -28,7 +28,7 @@ impl Index {
         self.members.get(bucket).map_or(0, BTreeSet::len)
     }
 
-    /// Moves an object to the buckets of its new versions; gives those that it entered or left.
+    /// Reindexes an object. Returns the buckets that it entered or left.
     pub(crate) fn replace(&mut self, key: &ObjectKey, old: Versions<'_>, new: Versions<'_>) -> Vec<Bucket> {
         let (before, after) = (old.buckets(key), new.buckets(key));
         for bucket in before.difference(&after) {
@@ -50,14 +50,15 @@ impl Index {
     }
 }
 
-/// What is known under one key.
+/// The admitted and rejected versions under one key.
 #[derive(Clone, Copy)]
 pub(crate) struct Versions<'a> {
     pub(crate) admitted: Option<&'a Object>,
     pub(crate) rejected: Option<&'a Rejected>,
 }
 
-/// What can be read of a rejected object. It is indexed too, so that what it covers is not left unprotected.
+/// The readable part of a rejected object. It is indexed too, so that the traffic it covers is not left
+/// unprotected.
 #[derive(Clone, Debug)]
 pub(crate) struct Rejected {
     pub(crate) salvaged: Option<Object>,
@@ -65,10 +66,10 @@ pub(crate) struct Rejected {
 }
 
 impl Rejected {
-    pub(crate) fn read(key: &ObjectKey, refusal: &Refusal) -> Self {
-        let targets = if key.kind == Kind::BackendTlsPolicy { refusal.targets(key) } else { Vec::new() };
+    pub(crate) fn read(key: &ObjectKey, error: &AdmissionError) -> Self {
+        let targets = if key.kind == Kind::BackendTlsPolicy { error.targets(key) } else { Vec::new() };
         let targets = targets.into_iter().map(|(target, _)| target).collect();
-        Self { salvaged: salvage(key, &refusal.written), targets }
+        Self { salvaged: salvage(key, &error.written), targets }
     }
 }
 

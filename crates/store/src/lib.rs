@@ -1,18 +1,18 @@
-//! What is known: objects and engine reports in memory, with their indexes.
+//! The in-memory store of objects and engine reports, with their indexes.
 //!
-//! The store holds and finds; it never judges. One thread owns it, a snapshot is a `&Store` between two
-//! calls of [`Store::apply`], and one change among 10,000 objects costs the logarithm of its buckets' sizes.
+//! The store holds and indexes objects but never interprets them. One thread owns it, and a snapshot is a `&Store`
+//! between two calls of [`Store::apply`]. The cost of one change is logarithmic in the sizes of its buckets.
 //!
-//! Read in this order: [`Store`] (what it answers), [`Change`] and [`ChangeSet`] (what goes in, and what has
-//! then changed), [`Bucket`] (by what objects are found), [`Report`] (what engines say back).
+//! Read in this order: [`Store`] (the queries), [`Change`] and [`ChangeSet`] (updates and their net effect),
+//! [`Bucket`] (the indexes), [`Report`] (feedback from engines).
 //!
-//! Whoever computes from a store and wants to know when to compute again notes what it read: an
-//! [`ObjectKey`] (found *or* missed), a [`Bucket`], a [`ReportKey`]. The computation is stale if and only if
-//! a later [`ChangeSet`] names one of them.
+//! To know when to recompute, a reader records what it read: an [`ObjectKey`] (found *or* missing), a [`Bucket`] or
+//! a [`ReportKey`]. Its result is stale if and only if a later [`ChangeSet`] names one of them.
 #![forbid(unsafe_code)]
 
 mod bucket;
 mod change;
+mod deprecated;
 mod index;
 mod references;
 mod regular_expressions;
@@ -23,10 +23,11 @@ mod tests;
 
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
+pub use deprecated::*;
 pub use references::{PARAMETERS_NAMESPACE, SERVICE_NAME, each_target};
 pub use regular_expressions::each_regular_expression;
 pub use report::{
-    AncestorEntry, BindFailure, BindOutcome, BindPoint, PublishedAddress, Refusal, Report, ReportKey,
+    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, PublishedAddress, Report, ReportKey,
     Transport,
 };
 pub use store::Store;

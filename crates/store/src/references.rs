@@ -1,6 +1,6 @@
-//! Who refers to whom, read off the fields that hold references.
+//! Extracts the references between objects.
 //!
-//! References to kinds that we do not know lead nowhere in a store and are left out.
+//! References to unknown kinds are skipped, since the store cannot hold their targets.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::sinks::SinkBackend;
@@ -16,24 +16,24 @@ use portcullis_api::{Kind, Object, ObjectKey};
 /// The label by which an EndpointSlice names its Service.
 pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// Where the parameters of a GatewayClass are whose reference names no namespace.
+/// The namespace of a GatewayClass's parameters when the reference names none.
 pub const PARAMETERS_NAMESPACE: &str = "default";
 
-/// A reference as its field is written; the namespace is that of the referrer where the field has none.
+/// A reference field. Its namespace defaults to the referrer's.
 trait Reference {
-    fn target(&self, home: &str) -> Option<ObjectKey>;
+    fn target(&self, own_namespace: &str) -> Option<ObjectKey>;
 }
 
 macro_rules! references {
     ($($ty:ty),+) => { $(impl Reference for $ty {
-        fn target(&self, home: &str) -> Option<ObjectKey> {
-            let namespace = self.namespace.as_ref().map_or(home, |namespace| namespace.as_str());
+        fn target(&self, own_namespace: &str) -> Option<ObjectKey> {
+            let namespace = self.namespace.as_ref().map_or(own_namespace, |namespace| namespace.as_str());
             key(self.group.as_str(), self.kind.as_str(), namespace, self.name.as_str())
         }
     })+ };
     (local $($ty:ty),+) => { $(impl Reference for $ty {
-        fn target(&self, home: &str) -> Option<ObjectKey> {
-            key(self.group.as_str(), self.kind.as_str(), home, self.name.as_str())
+        fn target(&self, own_namespace: &str) -> Option<ObjectKey> {
+            key(self.group.as_str(), self.kind.as_str(), own_namespace, self.name.as_str())
         }
     })+ };
 }
@@ -55,86 +55,92 @@ fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey
     Some(ObjectKey::new(Kind::of(group, kind)?, namespace, name))
 }
 
-/// Collects targets for an object of the namespace `home`.
+/// Collects the targets of an object in `own_namespace`.
 struct Targets<'a> {
-    home: &'a str,
-    note: &'a mut dyn FnMut(ObjectKey),
+    own_namespace: &'a str,
+    visit: &'a mut dyn FnMut(ObjectKey),
 }
 
 impl Targets<'_> {
-    fn note(&mut self, reference: &impl Reference) {
-        if let Some(target) = reference.target(self.home) {
-            (self.note)(target);
+    fn visit(&mut self, reference: &impl Reference) {
+        if let Some(target) = reference.target(self.own_namespace) {
+            (self.visit)(target);
         }
     }
 
-    /// A policy is found from what it was meant for, also if the target's kind or group is misspelt.
-    fn of_policy<'r>(&mut self, policy: Kind, references: impl IntoIterator<Item = &'r PolicyTargetRef>) {
+    /// A policy is indexed under its intended target, even if the target's kind or group is misspelt.
+    fn visit_policy_targets<'r>(
+        &mut self,
+        policy: Kind,
+        references: impl IntoIterator<Item = &'r PolicyTargetRef>,
+    ) {
         for reference in references {
             if let Some(kind) = policy.meant_target(reference.group.as_str(), reference.kind.as_str()) {
-                (self.note)(ObjectKey::new(kind, self.home, reference.name.as_str()));
+                (self.visit)(ObjectKey::new(kind, self.own_namespace, reference.name.as_str()));
             }
         }
     }
 
     fn all<'r, R: Reference + 'r>(&mut self, references: impl IntoIterator<Item = &'r R>) {
         for reference in references {
-            self.note(reference);
+            self.visit(reference);
         }
     }
 }
 
-/// Calls `note` with every object that this one attaches or refers to, some of them more than once.
-pub fn each_target(object: &Object, note: &mut dyn FnMut(ObjectKey)) {
+/// Calls `visit` with every object that this one attaches or refers to, possibly more than once.
+pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     let key = object.key();
-    parents(object, &key.namespace, note);
-    others(object, &key.namespace, note);
+    parents(object, &key.namespace, visit);
+    others(object, &key.namespace, visit);
 }
 
 /// The objects that this one attaches to.
-pub(crate) fn parents(object: &Object, home: &str, note: &mut dyn FnMut(ObjectKey)) {
-    let mut targets = Targets { home, note };
+pub(crate) fn parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
+    let mut targets = Targets { own_namespace, visit };
     match object {
-        Object::ListenerSet(set) => targets.note(&set.spec.parent_ref),
-        Object::BackendTlsPolicy(policy) => targets.of_policy(object.kind(), &policy.spec.target_refs),
+        Object::ListenerSet(set) => targets.visit(&set.spec.parent_ref),
+        Object::BackendTlsPolicy(policy) => {
+            targets.visit_policy_targets(object.kind(), &policy.spec.target_refs)
+        }
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();
             if let Some(service) = labels.and_then(|labels| labels.get(SERVICE_NAME)) {
-                (targets.note)(ObjectKey::new(Kind::Service, home, service.as_str()));
+                (targets.visit)(ObjectKey::new(Kind::Service, own_namespace, service.as_str()));
             }
         }
         other => match other.policy() {
-            Some(policy) => targets.of_policy(other.kind(), policy.references()),
+            Some(policy) => targets.visit_policy_targets(other.kind(), policy.references()),
             None => targets.all(other.route_parents().into_iter().flatten()),
         },
     }
 }
 
 /// The objects that this one refers to other than as its parent.
-pub(crate) fn others(object: &Object, home: &str, note: &mut dyn FnMut(ObjectKey)) {
-    let mut targets = Targets { home, note };
+pub(crate) fn others(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
+    let mut targets = Targets { own_namespace, visit };
     match object {
         Object::GatewayClass(class) => {
-            let mut targets = Targets { home: PARAMETERS_NAMESPACE, note: targets.note };
+            let mut targets = Targets { own_namespace: PARAMETERS_NAMESPACE, visit: targets.visit };
             targets.all(&class.spec.parameters_ref);
         }
-        Object::Gateway(gateway) => of_gateway(gateway, &mut targets),
-        Object::ListenerSet(set) => of_listeners(&set.spec.listeners, &mut targets),
+        Object::Gateway(gateway) => visit_gateway(gateway, &mut targets),
+        Object::ListenerSet(set) => visit_listeners(&set.spec.listeners, &mut targets),
         Object::HttpRoute(route) => {
             for rule in &route.spec.rules {
-                of_http_filters(&rule.filters, &mut targets);
+                visit_http_filters(&rule.filters, &mut targets);
                 for backend in &rule.backend_refs {
-                    targets.note(backend);
-                    of_http_filters(&backend.filters, &mut targets);
+                    targets.visit(backend);
+                    visit_http_filters(&backend.filters, &mut targets);
                 }
             }
         }
         Object::GrpcRoute(route) => {
             for rule in &route.spec.rules {
-                of_grpc_filters(&rule.filters, &mut targets);
+                visit_grpc_filters(&rule.filters, &mut targets);
                 for backend in &rule.backend_refs {
-                    targets.note(backend);
-                    of_grpc_filters(&backend.filters, &mut targets);
+                    targets.visit(backend);
+                    visit_grpc_filters(&backend.filters, &mut targets);
                 }
             }
         }
@@ -148,12 +154,12 @@ pub(crate) fn others(object: &Object, home: &str, note: &mut dyn FnMut(ObjectKey
                 targets.all(&tls.client_certificate_ref);
             }
         }
-        Object::EnvoyProxy(proxy) => of_envoy_proxy(&proxy.spec, &mut targets),
+        Object::EnvoyProxy(proxy) => visit_envoy_proxy(&proxy.spec, &mut targets),
         _ => {}
     }
 }
 
-fn of_gateway(gateway: &Gateway, targets: &mut Targets<'_>) {
+fn visit_gateway(gateway: &Gateway, targets: &mut Targets<'_>) {
     let spec = &gateway.spec;
     targets.all(spec.infrastructure.iter().filter_map(|i| i.parameters_ref.as_ref()));
     if let Some(tls) = &spec.tls {
@@ -164,10 +170,10 @@ fn of_gateway(gateway: &Gateway, targets: &mut Targets<'_>) {
             targets.all(validations.flat_map(|validation| &validation.ca_certificate_refs));
         }
     }
-    of_listeners(&spec.listeners, targets);
+    visit_listeners(&spec.listeners, targets);
 }
 
-fn of_envoy_proxy(spec: &EnvoyProxySpec, targets: &mut Targets<'_>) {
+fn visit_envoy_proxy(spec: &EnvoyProxySpec, targets: &mut Targets<'_>) {
     targets.all(spec.backend_tls.iter().filter_map(|tls| tls.client_certificate_ref.as_ref()));
     let Some(telemetry) = &spec.telemetry else { return };
     let logs = telemetry.access_log.iter().flat_map(|log| &log.settings);
@@ -181,7 +187,7 @@ fn of_envoy_proxy(spec: &EnvoyProxySpec, targets: &mut Targets<'_>) {
     targets.all(telemetry.tracing.iter().flat_map(|tracing| &tracing.provider.backend_refs));
 }
 
-fn of_listeners(listeners: &[Listener], targets: &mut Targets<'_>) {
+fn visit_listeners(listeners: &[Listener], targets: &mut Targets<'_>) {
     for listener in listeners {
         targets.all(listener.tls.iter().flat_map(|tls| &tls.certificate_refs));
         for filter in listener.filters.iter().flat_map(|filters| &filters.requests) {
@@ -191,7 +197,7 @@ fn of_listeners(listeners: &[Listener], targets: &mut Targets<'_>) {
     }
 }
 
-fn of_http_filters(filters: &[HttpFilter], targets: &mut Targets<'_>) {
+fn visit_http_filters(filters: &[HttpFilter], targets: &mut Targets<'_>) {
     for filter in filters {
         targets.all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
         targets.all(filter.external_auth.iter().map(|auth| &auth.backend_ref));
@@ -199,7 +205,7 @@ fn of_http_filters(filters: &[HttpFilter], targets: &mut Targets<'_>) {
     }
 }
 
-fn of_grpc_filters(filters: &[GrpcFilter], targets: &mut Targets<'_>) {
+fn visit_grpc_filters(filters: &[GrpcFilter], targets: &mut Targets<'_>) {
     for filter in filters {
         targets.all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
         targets.all(&filter.extension_ref);

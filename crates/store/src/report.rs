@@ -1,4 +1,4 @@
-//! What engines say back, so that statuses tell what is served and not what was hoped.
+//! Feedback from engines and sources, so that statuses reflect what is actually served.
 
 use portcullis_api::admission::salvage::salvage_targets;
 use portcullis_api::envoy_proxy::EnvoyProxy;
@@ -9,61 +9,61 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-/// One thing that an engine, or who allots addresses or watches a cluster, has said.
+/// A fact reported by an engine, the address allocator or a source.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Report {
-    /// How binding an address and port went.
+    /// The result of binding an address and port.
     Bind(BindPoint, BindOutcome),
-    /// How binding an address and port went at the engines of a fleet, whose network is their own: at all that are known.
-    /// The fleet is that of a Gateway, or of a GatewayClass that merges its Gateways.
+    /// The result of binding an address and port on all known proxies of a fleet, which have their own network. The
+    /// fleet is identified by its Gateway, or by the GatewayClass that merges its Gateways.
     FleetBind(ObjectKey, BindPoint, BindOutcome),
-    /// What a fleet's Gateways wait for: there is no engine that could serve them.
+    /// Why a fleet's Gateways are pending: no proxy can serve them yet.
     FleetAwaits(ObjectKey, Arc<str>),
-    /// Where a fleet is reached: by Services of its own. Without this report that is not known (yet), and its Gateways are
-    /// reached at the default addresses.
+    /// The addresses of a fleet's own Services. Without this report they are not known yet, and its Gateways use
+    /// the default addresses.
     FleetAddresses(ObjectKey, Arc<[PublishedAddress]>),
-    /// An engine refused what was made of an object, in its own words; each of them once. It serves on what it had.
+    /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
+    /// serving the previous configuration.
     EngineRefused(ObjectKey, Arc<[Arc<str>]>),
-    /// Where Gateways without addresses of their own are served (`--bind`), in order of preference.
+    /// The addresses for Gateways that have none of their own (`--bind`), in order of preference.
     DefaultAddresses(Arc<[IpAddr]>),
-    /// The addresses that a Gateway was allotted.
+    /// The addresses allocated to a Gateway.
     Allotted(ObjectKey, Arc<[IpAddr]>),
-    /// Addresses that a Gateway's spec names and another Gateway was allotted: they are not this one's.
+    /// Addresses that a Gateway's spec names but cannot use, because they are allocated to another Gateway.
     Taken(ObjectKey, Arc<[IpAddr]>),
-    /// The addresses of a Gateway's own Services, from the cluster's ServiceCIDR. Without this report they are not
-    /// known (yet).
+    /// The cluster IPs of a Gateway's own Services. Without this report they are not known yet.
     InCluster(ObjectKey, Arc<[IpAddr]>),
-    /// Where Gateways that are served on the default addresses are reached: what stands before this machine passes
-    /// their traffic on (`--publish-service`). Without this report they are reached where they are served.
+    /// The external addresses of Gateways on the default addresses, when a Service in front of this machine
+    /// forwards their traffic (`--publish-service`). Without this report, the bound addresses are published.
     Published(Arc<[PublishedAddress]>),
-    /// Kinds that the cluster's API server does not serve: nothing can be of them. Files may hold objects of every kind.
+    /// The kinds that the cluster's API server does not serve, so no such object can exist. Files may hold every
+    /// kind.
     Unserved(Arc<[Kind]>),
-    /// The bundle version that each of a cluster's Gateway API CRDs tells, none where it tells none; nothing where the
-    /// CRDs may not be read. Files hold objects, not their definitions: they have no such report.
+    /// The bundle version of each Gateway API CRD in a cluster, or `None` for a CRD without one. Empty if listing
+    /// CRDs is forbidden. Never reported for files, which have no CRDs.
     BundleVersions(Arc<BTreeMap<Kind, Option<Arc<str>>>>),
-    /// The entries of a policy's `status.ancestors`, by whomever they are: the list has an end, and what finds no room
-    /// in it is not in effect. Without this report there are none.
+    /// All controllers' entries in a policy's `status.ancestors`. The list has a maximum length, and a policy has
+    /// no effect for an ancestor that does not fit. Without this report there are none.
     Ancestors(ObjectKey, Arc<[AncestorEntry]>),
-    /// Admission rejects an object: a file has it, or a cluster stored it under an older or looser CRD. The store has
-    /// no object of this key then, except the last good version of a policy from files.
-    Refused(ObjectKey, Arc<Refusal>),
-    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    /// Admission rejected an object from a file, or one that a cluster stored under an older or less strict CRD.
+    /// The store then has no object with this key, except for the last good version of a policy from files.
+    Refused(ObjectKey, Arc<AdmissionError>),
+    /// The last usable version of a GatewayClass's EnvoyProxy.
     LastGoodParameters(ObjectKey, Arc<EnvoyProxy>),
 }
 
-/// Why admission rejects an object.
+/// Why admission rejected an object.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Refusal {
-    /// What admission says; at least one of them is an error.
+pub struct AdmissionError {
+    /// Admission's diagnostics, of which at least one is an error.
     pub diagnostics: Vec<Diagnostic>,
-    /// The object as it is written, without its status: whoever reports the refusal finds in it, as far as it can
-    /// be read, the class or parents that the report goes to.
+    /// The object as written, without its status. Its class or parents, if readable, determine where the rejection
+    /// is reported.
     pub written: Value,
 }
 
-impl Refusal {
-    /// What the object guards, if it is a policy, as far as that can be read: objects, and sections of theirs. `key`
-    /// is its own.
+impl AdmissionError {
+    /// The readable targets of a rejected policy, each with its section name. `key` is the policy's own key.
     ///
     /// Source: `LocalPolicyTargetReferenceWithSectionName` field documentation.
     pub fn targets(&self, key: &ObjectKey) -> Vec<(ObjectKey, Option<Arc<str>>)> {
@@ -71,26 +71,26 @@ impl Refusal {
     }
 }
 
-/// What a [`Report`] is about; a later report about the same replaces it.
+/// The subject of a [`Report`]. A later report with the same key replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ReportKey {
     /// Binding an address and port.
     Bind(BindPoint),
-    /// Binding an address and port at the engines of a fleet.
+    /// Binding an address and port on a fleet's proxies.
     FleetBind(ObjectKey, BindPoint),
-    /// What a fleet waits for.
+    /// Why a fleet is pending.
     FleetAwaits(ObjectKey),
     /// The addresses of a fleet.
     FleetAddresses(ObjectKey),
-    /// That an engine refused what was made of an object.
+    /// An engine's rejection of an object's configuration.
     EngineRefused(ObjectKey),
     /// The default addresses.
     DefaultAddresses,
-    /// The addresses of a Gateway.
+    /// The addresses allocated to a Gateway.
     Allotted(ObjectKey),
-    /// The addresses that a Gateway names in vain.
+    /// The addresses that a Gateway names but another one holds.
     Taken(ObjectKey),
-    /// The addresses of a Gateway's own Services.
+    /// The cluster IPs of a Gateway's own Services.
     InCluster(ObjectKey),
     /// The published addresses.
     Published,
@@ -98,25 +98,25 @@ pub enum ReportKey {
     Unserved,
     /// The bundle versions of CRDs.
     BundleVersions,
-    /// The entries of a policy's status.
+    /// The ancestor entries in a policy's status.
     Ancestors(ObjectKey),
-    /// That an object is refused.
+    /// An object's admission error.
     Refused(ObjectKey),
     /// The last good parameters of a GatewayClass.
     LastGoodParameters(ObjectKey),
 }
 
-/// An entry of `status.ancestors`: a controller has said how a policy fares at something.
+/// An entry of `status.ancestors`: one controller's status of a policy for one ancestor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AncestorEntry {
-    /// Whose entry it is.
+    /// The `controllerName` that owns the entry.
     pub controller: Arc<str>,
-    /// What it is about; nothing if that is of no kind that is known.
+    /// The ancestor, or `None` if its kind is unknown.
     pub ancestor: Option<ObjectKey>,
 }
 
 impl AncestorEntry {
-    /// The entries of a policy's status as it is written, as far as they can be read. `namespace` is the policy's own.
+    /// Parses the entries of a policy's status, as far as they are readable. `namespace` is the policy's own.
     ///
     /// Source: `PolicyAncestorStatus` field documentation.
     pub fn read(status: &Value, namespace: &Arc<str>) -> Arc<[Self]> {
@@ -141,20 +141,20 @@ impl AncestorEntry {
 pub enum PublishedAddress {
     /// An IP address.
     Ip(IpAddr),
-    /// A name, where a load balancer has no fixed address.
+    /// A hostname, for a load balancer without a fixed address.
     Hostname(Arc<str>),
 }
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
-    /// Streams.
+    /// TCP.
     Tcp,
-    /// Datagrams, QUIC among them.
+    /// UDP, including QUIC.
     Udp,
 }
 
-/// What is bound: an address and port of the listener, before any `--port-offset`.
+/// A listener's address and port, before any `--port-offset`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BindPoint {
     /// The transport.
@@ -163,14 +163,14 @@ pub struct BindPoint {
     pub address: SocketAddr,
 }
 
-/// How a bind went.
+/// The result of a bind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BindOutcome {
-    /// Connections are accepted there.
+    /// The socket is accepting connections.
     Bound,
-    /// They are not; the bind is tried again with back-off.
+    /// The bind failed and is retried with backoff.
     Failed {
-        /// Whose fault it is, as far as the operating system says.
+        /// The category of the error.
         failure: BindFailure,
         /// One line with cause and remedy, for conditions and logs.
         message: Arc<str>,
@@ -180,20 +180,20 @@ pub enum BindOutcome {
 /// Why a bind failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum BindFailure {
-    /// Another process has the port (EADDRINUSE).
+    /// Another process uses the port (EADDRINUSE).
     InUse,
-    /// We may not bind it (EACCES, EPERM).
+    /// Permission was denied (EACCES, EPERM).
     NotPermitted,
-    /// The address is none of this host (EADDRNOTAVAIL).
+    /// The address does not belong to this host (EADDRNOTAVAIL).
     NotLocal,
-    /// The engine refuses what is to be served there.
+    /// The engine rejected the listener's configuration.
     Refused,
-    /// Anything else, such as no file descriptors left.
+    /// Any other error, such as running out of file descriptors.
     Other,
 }
 
 impl Report {
-    /// What the report is about.
+    /// The report's key.
     pub fn key(&self) -> ReportKey {
         match self {
             Self::Bind(point, _) => ReportKey::Bind(*point),

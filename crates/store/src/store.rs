@@ -3,8 +3,8 @@
 use crate::bucket::By;
 use crate::index::{Index, Rejected, Versions};
 use crate::{
-    AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, PublishedAddress, Refusal, Report,
-    ReportKey,
+    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, PublishedAddress,
+    Report, ReportKey,
 };
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -16,23 +16,23 @@ use std::sync::Arc;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// Objects by key and bucket, and reports.
+/// Objects, indexed by key and bucket, and reports.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     objects: Map<ObjectKey, Object>,
     reports: Map<ReportKey, Report>,
-    /// What can be read of each object that is reported as refused.
+    /// The readable part of each object that admission rejected.
     rejected: Map<ObjectKey, Rejected>,
     index: Index,
 }
 
 impl Store {
-    /// A store that holds nothing.
+    /// Creates an empty store.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Applies changes in order, all of them before anybody looks; gives the net difference.
+    /// Applies the changes in order, atomically. Returns the net difference.
     pub fn apply(&mut self, changes: impl IntoIterator<Item = Change>) -> ChangeSet {
         let mut before = Before::default();
         for change in changes {
@@ -46,7 +46,7 @@ impl Store {
         self.difference(before)
     }
 
-    /// The object of this key.
+    /// The object with this key.
     pub fn get(&self, key: &ObjectKey) -> Option<&Object> {
         self.objects.get(key)
     }
@@ -56,7 +56,7 @@ impl Store {
         self.index.members(bucket).filter_map(|key| self.objects.get(key))
     }
 
-    /// The keys in a bucket, by namespace, then name; those of rejected objects included, see [`Store::salvaged`].
+    /// The keys in a bucket, by namespace, then name. Includes rejected objects; see [`Store::salvaged`].
     pub fn keys<'a>(&'a self, bucket: &Bucket) -> impl Iterator<Item = &'a ObjectKey> + use<'a> {
         self.index.members(bucket)
     }
@@ -66,7 +66,7 @@ impl Store {
         self.index.contains(bucket, key)
     }
 
-    /// How many objects a bucket has.
+    /// The number of keys in a bucket.
     pub fn count(&self, bucket: &Bucket) -> usize {
         self.index.len(bucket)
     }
@@ -76,17 +76,17 @@ impl Store {
         self.bucket(&Bucket::all(kind))
     }
 
-    /// Every object, in no order.
+    /// Every object, in arbitrary order.
     pub fn objects(&self) -> impl Iterator<Item = &Object> {
         self.objects.values()
     }
 
-    /// The latest report of this key.
+    /// The latest report with this key.
     pub fn report(&self, key: &ReportKey) -> Option<&Report> {
         self.reports.get(key)
     }
 
-    /// How binding went; `None` while nobody has tried.
+    /// The result of a bind, or `None` if it was not attempted yet.
     pub fn bind(&self, point: BindPoint) -> Option<&BindOutcome> {
         match self.report(&ReportKey::Bind(point)) {
             Some(Report::Bind(_, outcome)) => Some(outcome),
@@ -94,7 +94,7 @@ impl Store {
         }
     }
 
-    /// How binding went at the engines of a fleet; `None` while none has said.
+    /// The result of a bind on a fleet's proxies, or `None` if none has reported yet.
     pub fn fleet_bind(&self, fleet: &ObjectKey, point: BindPoint) -> Option<&BindOutcome> {
         match self.report(&ReportKey::FleetBind(fleet.clone(), point)) {
             Some(Report::FleetBind(_, _, outcome)) => Some(outcome),
@@ -102,15 +102,15 @@ impl Store {
         }
     }
 
-    /// What a fleet's Gateways wait for, if anything.
-    pub fn fleet_awaits(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
+    /// Why a fleet's Gateways are pending, if they are.
+    pub fn fleet_pending_reason(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
         match self.report(&ReportKey::FleetAwaits(fleet.clone())) {
             Some(Report::FleetAwaits(_, what)) => Some(what),
             _ => None,
         }
     }
 
-    /// Where a fleet is reached; `None` while that is not known.
+    /// A fleet's addresses, or `None` if they are not known yet.
     pub fn fleet_addresses(&self, fleet: &ObjectKey) -> Option<&[PublishedAddress]> {
         match self.report(&ReportKey::FleetAddresses(fleet.clone())) {
             Some(Report::FleetAddresses(_, addresses)) => Some(addresses),
@@ -118,15 +118,15 @@ impl Store {
         }
     }
 
-    /// What engines said when they refused what was made of an object.
-    pub fn engine_refused(&self, object: &ObjectKey) -> &[Arc<str>] {
+    /// The messages with which engines rejected an object's configuration.
+    pub fn engine_errors(&self, object: &ObjectKey) -> &[Arc<str>] {
         match self.report(&ReportKey::EngineRefused(object.clone())) {
-            Some(Report::EngineRefused(_, words)) => words,
+            Some(Report::EngineRefused(_, messages)) => messages,
             _ => &[],
         }
     }
 
-    /// Where Gateways without addresses of their own are served; `None` while nobody has said.
+    /// The addresses for Gateways that have none of their own, or `None` if not reported yet.
     pub fn default_addresses(&self) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::DefaultAddresses) {
             Some(Report::DefaultAddresses(addresses)) => Some(addresses),
@@ -134,31 +134,31 @@ impl Store {
         }
     }
 
-    /// The addresses that a Gateway was allotted.
-    pub fn allotted(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
+    /// The addresses allocated to a Gateway.
+    pub fn allocated_addresses(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::Allotted(gateway.clone())) {
             Some(Report::Allotted(_, addresses)) => Some(addresses),
             _ => None,
         }
     }
 
-    /// The addresses that a Gateway's spec names and another one was allotted.
-    pub fn taken(&self, gateway: &ObjectKey) -> &[IpAddr] {
+    /// The addresses that a Gateway's spec names but that are allocated to another Gateway.
+    pub fn conflicting_addresses(&self, gateway: &ObjectKey) -> &[IpAddr] {
         match self.report(&ReportKey::Taken(gateway.clone())) {
             Some(Report::Taken(_, addresses)) => addresses,
             _ => &[],
         }
     }
 
-    /// The addresses of a Gateway's own Services in the cluster; `None` while they are not known.
-    pub fn in_cluster(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
+    /// The cluster IPs of a Gateway's own Services, or `None` if they are not known yet.
+    pub fn cluster_ips(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::InCluster(gateway.clone())) {
             Some(Report::InCluster(_, addresses)) => Some(addresses),
             _ => None,
         }
     }
 
-    /// Whether objects of a kind can be there at all, as far as anybody has said otherwise.
+    /// Whether objects of this kind can exist. True unless the kind was reported as not served.
     pub fn is_served(&self, kind: Kind) -> bool {
         match self.report(&ReportKey::Unserved) {
             Some(Report::Unserved(kinds)) => !kinds.contains(&kind),
@@ -166,7 +166,7 @@ impl Store {
         }
     }
 
-    /// The bundle versions that a cluster's Gateway API CRDs tell; `None` where there are no CRDs to look at.
+    /// The bundle versions of a cluster's Gateway API CRDs, or `None` if the source has no CRDs.
     pub fn bundle_versions(&self) -> Option<&BTreeMap<Kind, Option<Arc<str>>>> {
         match self.report(&ReportKey::BundleVersions) {
             Some(Report::BundleVersions(versions)) => Some(versions),
@@ -182,7 +182,7 @@ impl Store {
         }
     }
 
-    /// Where Gateways on the default addresses are reached; `None`: where they are served.
+    /// The external addresses of Gateways on the default addresses. `None` means the bound addresses.
     pub fn published(&self) -> Option<&[PublishedAddress]> {
         match self.report(&ReportKey::Published) {
             Some(Report::Published(addresses)) => Some(addresses),
@@ -190,20 +190,20 @@ impl Store {
         }
     }
 
-    /// Why admission rejects the newest version of an object; `None` where nothing was refused.
-    pub fn refused(&self, object: &ObjectKey) -> Option<&Refusal> {
+    /// Why admission rejected the newest version of an object, if it did.
+    pub fn admission_error(&self, object: &ObjectKey) -> Option<&AdmissionError> {
         match self.report(&ReportKey::Refused(object.clone())) {
-            Some(Report::Refused(_, refusal)) => Some(refusal),
+            Some(Report::Refused(_, error)) => Some(error),
             _ => None,
         }
     }
 
-    /// The part of a rejected object that says which traffic it covers. That traffic is to be refused.
+    /// The part of a rejected object that says which traffic it covers. That traffic must be denied.
     pub fn salvaged(&self, key: &ObjectKey) -> Option<&Object> {
         self.rejected.get(key)?.salvaged.as_ref()
     }
 
-    /// The EnvoyProxy of a GatewayClass as it was when it could last be used.
+    /// The last usable version of a GatewayClass's EnvoyProxy.
     pub fn last_good_parameters(&self, class: &ObjectKey) -> Option<&Arc<EnvoyProxy>> {
         match self.report(&ReportKey::LastGoodParameters(class.clone())) {
             Some(Report::LastGoodParameters(_, proxy)) => Some(proxy),
@@ -211,8 +211,8 @@ impl Store {
         }
     }
 
-    /// Every object that is refused, in no order.
-    pub fn refusals(&self) -> impl Iterator<Item = &ObjectKey> {
+    /// The keys of all rejected objects, in arbitrary order.
+    pub fn rejected_keys(&self) -> impl Iterator<Item = &ObjectKey> {
         self.rejected.keys()
     }
 
@@ -246,14 +246,14 @@ impl Store {
                 let rejected = self.rejected.get(&key);
                 let (old, new) =
                     (Versions { admitted: old.as_ref(), rejected }, Versions { admitted: new, rejected });
-                note_buckets(&mut set, &key, self.index.replace(&key, old, new));
+                record_buckets(&mut set, &key, self.index.replace(&key, old, new));
                 set.objects.insert(key);
             }
         }
         for (key, old) in before.reports {
             if self.reports.get(&key) != old.as_ref() {
                 if let ReportKey::Refused(object) = &key {
-                    note_buckets(&mut set, object, self.index_refusal(object));
+                    record_buckets(&mut set, object, self.reindex_rejected(object));
                 }
                 set.reports.insert(key);
             }
@@ -261,9 +261,9 @@ impl Store {
         set
     }
 
-    /// Follows a change of an object's refusal; gives the buckets that the object entered or left.
-    fn index_refusal(&mut self, key: &ObjectKey) -> Vec<Bucket> {
-        let old = match self.refused(key).map(|refusal| Rejected::read(key, refusal)) {
+    /// Reindexes an object after its admission error changed. Returns the buckets that it entered or left.
+    fn reindex_rejected(&mut self, key: &ObjectKey) -> Vec<Bucket> {
+        let old = match self.admission_error(key).map(|error| Rejected::read(key, error)) {
             Some(new) => self.rejected.insert(key.clone(), new),
             None => self.rejected.remove(key),
         };
@@ -273,25 +273,25 @@ impl Store {
     }
 }
 
-/// Notes that an object entered or left these buckets.
-fn note_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
+/// Records that an object entered or left these buckets.
+fn record_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
     for bucket in buckets {
-        // The first copy of a parent's key does for all its children.
+        // All children share the first copy of their parent's key.
         if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
             set.moved.insert((parent.clone(), key.clone()));
         }
     }
 }
 
-/// What was there before the first change to it.
+/// The value of each changed key before its first change.
 #[derive(Default)]
 struct Before {
     objects: Map<ObjectKey, Option<Object>>,
     reports: Map<ReportKey, Option<Report>>,
 }
 
-/// Whether two versions of an object mean the same: `resourceVersion` and `managedFields` change with every
-/// write, even one that changes nothing else.
+/// Whether two versions of an object are equal apart from `resourceVersion` and `managedFields`, which change with
+/// every write.
 fn same(old: &Object, new: &Object) -> bool {
     if old == new {
         return true;

@@ -1,4 +1,4 @@
-//! What the store promises to those who note what they read.
+//! Tests of the store's indexes and change sets.
 
 use crate::*;
 use proptest::prelude::*;
@@ -101,9 +101,9 @@ fn objects_are_found_by_what_they_have_in_common() {
     }
 }
 
-/// A class that names no namespace for its parameters means `default`; backends of telemetry are references too.
+/// A class's parameters default to the namespace `default`. Telemetry backends are references too.
 #[test]
-fn an_envoy_proxy_is_found_by_what_it_refers_to_and_finds_who_refers_to_it() {
+fn references_to_and_from_an_envoy_proxy_are_indexed() {
     let mut store = Store::new();
     let proxies = "gateway.envoyproxy.io";
     let class = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": "tuned"}, "spec": {
@@ -145,7 +145,7 @@ fn a_change_set_names_the_object_and_the_buckets_it_entered_or_left() {
 }
 
 #[test]
-fn what_makes_no_difference_is_no_change() {
+fn changes_without_net_effect_give_an_empty_change_set() {
     let mut store = Store::new();
     store.apply([Change::Put(gateway("web", "nice"))]);
     assert!(store.apply([Change::Put(gateway("web", "nice"))]).is_empty());
@@ -188,11 +188,11 @@ fn reports_are_kept_beside_the_objects() {
         Change::Report(Report::Allotted(key(Kind::Gateway, "edge", "web"), addresses.clone().into())),
     ]);
     assert_eq!(store.default_addresses(), Some(&*addresses));
-    assert_eq!(store.allotted(&key(Kind::Gateway, "edge", "web")), Some(&*addresses));
-    assert_eq!(store.allotted(&key(Kind::Gateway, "edge", "other")), None);
+    assert_eq!(store.allocated_addresses(&key(Kind::Gateway, "edge", "web")), Some(&*addresses));
+    assert_eq!(store.allocated_addresses(&key(Kind::Gateway, "edge", "other")), None);
 }
 
-/// All that a store answers, from nothing but its list of objects.
+/// A store rebuilt from the same objects.
 fn rebuilt(store: &Store) -> Store {
     let mut fresh = Store::new();
     fresh.apply(store.objects().cloned().map(Change::Put));
@@ -210,8 +210,8 @@ fn edit() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// What a reader may have noted in these tests, with the answer he got.
-fn answers(store: &Store) -> (BTreeMap<ObjectKey, Option<Value>>, BTreeMap<Bucket, Vec<ObjectKey>>) {
+/// The result of every query that these tests can make.
+fn query_results(store: &Store) -> (BTreeMap<ObjectKey, Option<Value>>, BTreeMap<Bucket, Vec<ObjectKey>>) {
     let keys = ["a", "b", "c"]
         .into_iter()
         .flat_map(|n| [key(Kind::HttpRoute, "web", n), key(Kind::Gateway, "edge", n)]);
@@ -239,21 +239,21 @@ fn answers(store: &Store) -> (BTreeMap<ObjectKey, Option<Value>>, BTreeMap<Bucke
 }
 
 proptest! {
-    /// A change set names exactly the answers that differ, and indexes equal those of a store built afresh.
+    /// A change set names exactly the queries whose results differ, and the indexes equal those of a rebuilt store.
     #[test]
     fn change_sets_are_exact(batches in prop::collection::vec(prop::collection::vec(edit(), 1..5), 1..12)) {
         let mut store = Store::new();
         for batch in batches {
-            let (objects, buckets) = answers(&store);
+            let (objects, buckets) = query_results(&store);
             let set = store.apply(batch);
-            let (objects_after, buckets_after) = answers(&store);
+            let (objects_after, buckets_after) = query_results(&store);
             for (key, before) in &objects {
                 prop_assert_eq!(set.objects.contains(key), before != &objects_after[key], "{}", key);
             }
             for (bucket, before) in &buckets {
                 prop_assert_eq!(set.buckets.contains(bucket), before != &buckets_after[bucket], "{:?}", bucket);
             }
-            prop_assert_eq!((objects_after, buckets_after), answers(&rebuilt(&store)));
+            prop_assert_eq!((objects_after, buckets_after), query_results(&rebuilt(&store)));
         }
     }
 }
