@@ -1,59 +1,61 @@
-//! What an Envoy is started with: who it is, and where everything else comes from.
+//! Envoy's bootstrap configuration: its node identity and its xDS server.
 
 mod discovery;
 mod metric_sinks;
 mod metrics;
-mod observed;
+mod metrics_listener;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-pub(crate) use observed::move_to;
+pub(crate) use metrics_listener::set_listener_address;
 
-pub use discovery::{AUTHORITY, CERTIFICATE, Certified, Discovery};
+pub use crate::deprecated::bootstrap::*;
+pub use discovery::{AUTHORITY, CERTIFICATE, Discovery, RemoteDiscovery};
 pub use metric_sinks::MetricSink;
 pub use metrics::Metrics;
 
-/// What an Envoy is started with.
+/// Envoy's bootstrap configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bootstrap {
-    /// `node.id` and `node.cluster`. Nothing: its arguments say them.
+    /// `node.id` and `node.cluster`. `None` if they are given on the command line.
     pub node: Option<(String, String)>,
-    /// The Unix socket of its admin endpoint. Nobody but its user gets at it: it can end Envoy, and shows certificates.
+    /// The Unix socket of the admin endpoint. Only Envoy's user may access it, since it can stop Envoy and dump
+    /// certificates.
     pub admin: PathBuf,
-    /// Where it takes its resources from.
+    /// The xDS server.
     pub discovery: Discovery,
-    /// Connections of clients that it takes at a time, over all listeners.
+    /// The maximum number of downstream connections, across all listeners.
     pub max_connections: u64,
-    /// Where anybody may ask for metrics and health (`/metrics`, `/readyz`, `/livez`), and for nothing else that the admin
-    /// endpoint has. None: nowhere.
+    /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
+    /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
     pub observed_at: Option<SocketAddr>,
-    /// Which metrics it keeps, and how it tells them.
+    /// Which metrics are kept, and how they are exported.
     pub metrics: Metrics,
-    /// Runtime keys beside [`runtime`], and in the place of equal ones.
+    /// Runtime keys that extend or override [`runtime`].
     pub runtime: Map<String, Value>,
 }
 
-/// The argument by which Envoy does not search all that it is sent for fields that it does not know, of which it would only
-/// warn: a quarter of the time in which it takes a large route table. What it knows it checks all the same.
-pub(crate) const WITHOUT_SEARCH: &str = "--ignore-unknown-dynamic-fields";
+/// Stops Envoy from scanning xDS resources for unknown fields, which it would only warn about. The scan is a
+/// quarter of the time that it needs to load a large route table. Known fields are still validated.
+pub(crate) const IGNORE_UNKNOWN_FIELDS: &str = "--ignore-unknown-dynamic-fields";
 
-/// Runtime keys that the resources count on.
+/// The runtime keys that the generated resources rely on.
 #[must_use]
 pub fn runtime() -> Map<String, Value> {
     let keys = [
-        // Patterns are checked when they are read; Envoy's own limit would refuse some that the API allows.
+        // We validate regular expressions ourselves. Envoy's limit would reject some that the API allows.
         ("re2.max_program_size.error_level", Value::from(u32::MAX)),
-        // Several fields of a name count as one, joined by commas (RFC 9110 §5.3).
+        // Repeated headers are matched as one comma-joined value (RFC 9110 §5.3).
         ("envoy.reloadable_features.match_headers_individually", Value::from(false)),
     ];
     keys.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 impl Bootstrap {
-    /// As Envoy reads it. It holds no listener and no route of the model: all of that comes by discovery.
+    /// The bootstrap as JSON. It has none of the model's listeners or routes, which all come from xDS.
     #[must_use]
     pub fn json(&self) -> Value {
         let runtime: Map<String, Value> = runtime().into_iter().chain(self.runtime.clone()).collect();
@@ -66,28 +68,28 @@ impl Bootstrap {
                     "set_node_on_first_message_only": true,
                     "grpc_services": [self.discovery.service()],
                 },
-                "cds_config": discovered(),
-                "lds_config": discovered(),
+                "cds_config": ads_source(),
+                "lds_config": ads_source(),
             },
-            "static_resources": observed::resources(self, &self.discovery.cluster()),
+            "static_resources": metrics_listener::resources(self, &self.discovery.cluster()),
             "layered_runtime": { "layers": [{ "name": "portcullis", "static_layer": runtime }] },
             "overload_manager": overload(self.max_connections),
-            // Statistics of what was never used are not made: there may be ten thousand clusters.
+            // Create stats only on first use, since there may be ten thousand clusters.
             "deferred_stat_options": { "enable_deferred_creation_stats": true },
         });
         if let (Some((id, cluster)), Some(fields)) = (&self.node, json.as_object_mut()) {
             fields.insert("node".to_owned(), json!({ "id": id, "cluster": cluster }));
         }
-        if let (Some(kept), Some(fields)) = (self.metrics.kept(), json.as_object_mut()) {
-            fields.insert("stats_config".to_owned(), kept);
+        if let (Some(config), Some(fields)) = (self.metrics.stats_config(), json.as_object_mut()) {
+            fields.insert("stats_config".to_owned(), config);
         }
         metric_sinks::add(&mut json, &self.metrics.sinks);
         json
     }
 }
 
-/// Without a first configuration Envoy is not ready, however long it takes.
-fn discovered() -> Value {
+/// An ADS config source without a fetch timeout: Envoy is not ready until it has its first configuration.
+fn ads_source() -> Value {
     json!({ "ads": {}, "resource_api_version": "V3", "initial_fetch_timeout": "0s" })
 }
 
@@ -101,7 +103,7 @@ fn overload(max_connections: u64) -> Value {
     }] })
 }
 
-/// An address that is a path.
+/// The address of a Unix socket.
 fn pipe(path: &Path) -> Value {
     json!({ "pipe": { "path": path } })
 }

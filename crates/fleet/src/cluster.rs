@@ -1,15 +1,16 @@
-//! What a fleet of proxies is in a cluster: [`objects`] says it as Kubernetes objects, in a fixed order.
+//! The Kubernetes objects of a fleet of proxies, which [`objects`] generates in a fixed order.
 //!
-//! A fleet serves one Gateway, or all Gateways of a class that merges them. Everything that an EnvoyProxy's
-//! `provider.kubernetes` says about it is in these objects; its patches come last.
+//! A fleet serves one Gateway, or all Gateways of a class that merges them. The objects reflect everything in an
+//! EnvoyProxy's `provider.kubernetes`, and its patches are applied last.
 //!
-//! Read in this order: [`Fleet`] (what is asked for), `pods` with `containers` and `arguments` (what runs), `workload`
-//! (how many), `service` (how it is reached), `scaling`, `patch` (Kubernetes' strategic merge, and RFC 7396).
+//! Read in this order: [`Fleet`] (the input), `pods` with `containers` and `arguments` (what runs), `workload` (the
+//! Deployment or DaemonSet), `service`, `scaling`, `patch` (Kubernetes' strategic merge, and RFC 7396).
 //!
-//! Nothing here asks a cluster.
+//! Nothing here talks to an API server.
 
 mod arguments;
 mod containers;
+mod dependencies;
 mod manifest;
 mod metadata;
 mod names;
@@ -19,7 +20,6 @@ mod ports;
 mod program;
 mod scaling;
 mod service;
-mod supplies;
 mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,8 +30,9 @@ use portcullis_api::ObjectKey;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use serde_json::Value;
 
-pub use arguments::{Ending, levels, native_level};
-pub use manifest::{Manifest, Problem, Resource};
+pub use crate::deprecated::cluster::*;
+pub use arguments::{DrainConfig, envoy_log_levels, native_log_level};
+pub use manifest::{Manifest, Resource, SettingsError};
 pub use metadata::{CLASS_NAME, FLEET, GATEWAY_NAME, MANAGED_BY};
 pub use names::{digest, hashed, label_value, service_names};
 pub use ports::{Port, Transport};
@@ -40,52 +41,52 @@ pub use program::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Envoy, Native, P
 /// The proxies of a Gateway, or of a GatewayClass that merges its Gateways.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fleet {
-    /// Whose proxies they are: a Gateway or a GatewayClass. What is made goes with it.
+    /// The Gateway or GatewayClass that owns the generated objects. They are garbage-collected with it.
     pub owner: ObjectKey,
     /// The owner's uid.
     pub uid: Arc<str>,
     /// The GatewayClass.
     pub class: Arc<str>,
-    /// Where everything is made: the Gateway's own namespace, as owners and owned must share one.
+    /// The namespace of the objects. For a Gateway it is its own, since owner references cannot cross namespaces.
     pub namespace: Arc<str>,
     /// `spec.infrastructure.labels`, which every object carries (GEP-1867).
     pub labels: BTreeMap<String, String>,
     /// `spec.infrastructure.annotations`, likewise.
     pub annotations: BTreeMap<String, String>,
-    /// Addresses that the Gateway asks for.
+    /// The addresses that the Gateway requests.
     pub addresses: Vec<IpAddr>,
-    /// The ports of its listeners, on which its pods listen as well.
+    /// The listener ports, which are also the ports that the pods listen on.
     pub ports: BTreeSet<Port>,
-    /// What the EnvoyProxies that govern it come to.
+    /// The merged settings of the EnvoyProxies that apply.
     pub settings: Option<Arc<EnvoyProxySpec>>,
 }
 
-/// What the pods of a fleet are given.
+/// What the controller provides to a fleet's pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Supply {
-    /// What they run.
+pub struct PodInputs {
+    /// The proxy that they run.
     pub program: Program,
-    /// The Secret in the fleet's namespace with what they show the controller: `tls.crt`, `tls.key` and `ca.crt`, mounted
-    /// at [`CERTIFICATES`].
+    /// The name of the Secret in the fleet's namespace with their mTLS credentials (`tls.crt`, `tls.key` and
+    /// `ca.crt`), mounted at [`CERTIFICATES`].
     pub certificates: String,
 }
 
-/// The objects of a fleet, each with the names that it must have to be found again, and in the order in which they
-/// are to be made: what pods need comes before them.
+/// Generates a fleet's objects, with the names and labels that identify them, in creation order: the pods'
+/// dependencies come first.
 ///
 /// # Errors
-/// What of the settings cannot be put into effect, by field. Nothing shall be changed then.
-pub fn objects(fleet: &Fleet, supply: &Supply) -> Result<Vec<Manifest>, Vec<Problem>> {
-    let mut making = manifest::Making::default();
-    supplies::make(fleet, supply, &mut making);
-    service::make(fleet, &mut making);
-    workload::make(fleet, supply, &mut making);
-    scaling::make(fleet, &mut making);
-    making.finish(fleet)
+/// The settings that cannot be applied, by field. The live objects should then be left unchanged.
+pub fn objects(fleet: &Fleet, inputs: &PodInputs) -> Result<Vec<Manifest>, Vec<SettingsError>> {
+    let mut builder = manifest::ManifestBuilder::default();
+    dependencies::add(fleet, inputs, &mut builder);
+    service::add(fleet, &mut builder);
+    workload::add(fleet, inputs, &mut builder);
+    scaling::add(fleet, &mut builder);
+    builder.finish(fleet)
 }
 
 impl Fleet {
-    /// The name that its objects have unless the settings name them: that of GEP-1762, cut where it is too long.
+    /// The default name of its objects, per GEP-1762, truncated if it is too long.
     #[must_use]
     pub fn name(&self) -> String {
         match self.is_merged() {
@@ -94,15 +95,15 @@ impl Fleet {
         }
     }
 
-    /// The port at which its pods tell of their health and metrics: one that no listener has. It is in the pods, so
-    /// that listeners that come and go restart none unless one takes this very port.
+    /// The pods' port for health and metrics: the first candidate that no listener uses. It is part of the pod
+    /// template, so a listener change restarts the pods only if it takes this very port.
     #[must_use]
-    pub fn observed_port(&self) -> u16 {
+    pub fn metrics_port(&self) -> u16 {
         let taken: BTreeSet<u16> = self.ports.iter().map(|port| port.number).collect();
-        (program::FIRST_OBSERVED_PORT..u16::MAX).find(|port| !taken.contains(port)).unwrap_or(u16::MAX)
+        (program::FIRST_METRICS_PORT..u16::MAX).find(|port| !taken.contains(port)).unwrap_or(u16::MAX)
     }
 
-    /// Labels and owner of what belongs to it.
+    /// The metadata, with labels and owner reference, for an object of this fleet.
     #[must_use]
     pub fn metadata(&self, name: &str) -> Value {
         metadata::metadata(self, name, None, None)
@@ -115,7 +116,7 @@ impl Fleet {
     }
 }
 
-/// A map of texts as JSON.
+/// A string map as JSON.
 fn map(texts: &BTreeMap<Arc<str>, Arc<str>>) -> serde_json::Map<String, Value> {
     texts.iter().map(|(name, value)| (name.to_string(), (&**value).into())).collect()
 }

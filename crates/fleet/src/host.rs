@@ -1,5 +1,5 @@
-//! An Envoy on this host: [`Options`] say how it is started, [`Envoy::start`] runs it, starts it again
-//! when it dies, and [`Envoy::drain`] ends it without breaking what it serves.
+//! A local Envoy process. [`Options`] configure it, [`Envoy::start`] runs it and restarts it when it exits, and
+//! [`Envoy::drain`] shuts it down gracefully.
 
 mod admin;
 mod error;
@@ -15,62 +15,64 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+pub use crate::deprecated::host::*;
 pub use admin::Admin;
 pub use error::HostError;
-pub use launch::exec_tied;
+pub use launch::exec_with_parent_death_signal;
 pub use options::{MAX_CONNECTIONS, Options, Paths};
-pub use version::{OLDEST, Version, version};
+pub use version::{MIN_VERSION, Version, version};
 
 use supervisor::Supervisor;
 
-/// How an Envoy that was started is.
+/// The state of a supervised Envoy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It runs and does not have its first configuration yet.
+    /// It is running but has no configuration yet.
     Starting,
-    /// It has its configuration and serves.
+    /// It has its configuration and is serving.
     Ready,
-    /// It ended by itself, and is started again.
+    /// It exited unexpectedly and will be restarted.
     Died {
-        /// How it ended, and the last that it said.
+        /// Its exit status and last error messages.
         reason: String,
     },
-    /// It serves what it has, until [`Envoy::drain`] ends it.
+    /// It is finishing its connections, until [`Envoy::drain`] stops it.
     Draining,
-    /// It has been ended.
+    /// It was shut down.
     Ended,
 }
 
-/// How patiently an Envoy is ended.
+/// The timeouts of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
-    /// How long it serves on although it has no connection: whoever sends connections here has to learn that it goes.
+pub struct ShutdownTimeouts {
+    /// The minimum drain time, even without connections, so that load balancers notice the shutdown.
     pub at_least: Duration,
-    /// How long it may take for what it has.
+    /// The maximum time for open connections to finish.
     pub at_most: Duration,
 }
 
-/// A running Envoy. When this is dropped, so is the Envoy, at once.
+/// A supervised Envoy process. Dropping this kills it immediately.
 #[derive(Debug)]
 pub struct Envoy {
     version: Version,
     admin: Admin,
     state: watch::Receiver<State>,
-    drain: oneshot::Sender<Patience>,
+    drain: oneshot::Sender<ShutdownTimeouts>,
     supervisor: JoinHandle<()>,
 }
 
 impl Envoy {
-    /// Starts the program at `program` and keeps it running. It takes its resources from the socket in `options`, and is
-    /// not ready before it has them.
+    /// Starts the binary at `program` and keeps it running. It gets its resources from the xDS server in `options`,
+    /// and is not ready until it has them.
     ///
     /// # Errors
-    /// When the program cannot be run, is no Envoy, or is older than [`OLDEST`]; or when its files cannot be written.
+    /// If the program cannot be run, is not Envoy, or is older than [`MIN_VERSION`], or if its files cannot be
+    /// written.
     pub async fn start(program: &Path, options: Options) -> Result<Envoy, HostError> {
         let version = version(program).await?;
-        let (told, state) = watch::channel(State::Starting);
+        let (state_sender, state) = watch::channel(State::Starting);
         let (drain, drained) = oneshot::channel();
-        let supervisor = Supervisor::new(program, options, told)?;
+        let supervisor = Supervisor::new(program, options, state_sender)?;
         let admin = supervisor.admin();
         tracing::info!(program = %program.display(), %version, "starting Envoy");
         let supervisor = tokio::spawn(supervisor.run(drained));
@@ -89,7 +91,7 @@ impl Envoy {
         &self.admin
     }
 
-    /// How it is, now and from now on.
+    /// Subscribes to its state.
     #[must_use]
     pub fn state(&self) -> watch::Receiver<State> {
         self.state.clone()
@@ -98,22 +100,22 @@ impl Envoy {
     /// Waits until it has its first configuration.
     ///
     /// # Errors
-    /// When it ends before that; it is started again nevertheless.
+    /// If it exits first. It is restarted regardless.
     pub async fn ready(&self) -> Result<(), HostError> {
         let mut state = self.state.clone();
         let state = state.wait_for(|state| !matches!(state, State::Starting)).await;
         match state.as_deref() {
             Ok(State::Died { reason }) => Err(HostError::Died { reason: reason.clone() }),
-            Ok(State::Ended) | Err(_) => Err(HostError::Died { reason: "it has been ended".to_owned() }),
+            Ok(State::Ended) | Err(_) => Err(HostError::Died { reason: "it was shut down".to_owned() }),
             Ok(_) => Ok(()),
         }
     }
 
-    /// Lets it finish: it tells health checks and clients that it goes, and ends when it has no connection any more, or
-    /// when its time is over.
-    pub async fn drain(self, patience: Patience) {
+    /// Shuts it down gracefully: fails its health checks, drains its listeners, and stops it once it has no
+    /// connections or the timeout expires.
+    pub async fn drain(self, timeouts: ShutdownTimeouts) {
         let Envoy { drain, supervisor, .. } = self;
-        let _ = drain.send(patience);
+        let _ = drain.send(timeouts);
         let _ = supervisor.await;
     }
 }

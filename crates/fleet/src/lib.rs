@@ -1,12 +1,16 @@
-//! What serves a Gateway beside the controller's own process.
+//! Proxies that run outside the controller's process. Nothing here talks to an API server or routes requests.
 //!
-//! [`host`]: an Envoy process on this host. [`cluster`]: what a fleet of proxies is in a cluster. Both begin with a
-//! [`bootstrap`]; what the proxies of a fleet show the controller, and it them, is [`identity`] and [`authority`].
+//! [`host`] runs a local Envoy process. [`cluster`] generates the Kubernetes objects of a fleet of proxies. Both
+//! use Envoy's [`bootstrap`]. [`identity`] and [`ca`] provide the mTLS between a fleet's proxies and the
+//! controller.
 #![forbid(unsafe_code)]
 
-pub mod authority;
 pub mod bootstrap;
+pub mod ca;
 pub mod cluster;
+mod deprecated;
 pub mod host;
 pub mod identity;
 mod limits;
+
+pub use deprecated::authority;

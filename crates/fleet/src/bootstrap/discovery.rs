@@ -1,4 +1,4 @@
-//! Where an Envoy takes its resources from: a Unix socket, or a controller that both ends show certificates to.
+//! The xDS server that an Envoy connects to: a Unix socket, or a remote controller over mTLS.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,45 +8,45 @@ use serde_json::{Value, json};
 
 use crate::identity::CONTROLLER;
 
-/// The cluster of the discovery server, in the bootstrap alone.
+/// The name of the xDS server's static cluster.
 const CLUSTER: &str = "portcullis_discovery";
-/// The file that says where the certificate and its key are.
+/// The SDS file that points to the client certificate and its key.
 pub const CERTIFICATE: &str = "certificate.json";
-/// The file that says where the authorities are.
+/// The SDS file that points to the CA bundle.
 pub const AUTHORITY: &str = "authority.json";
 
-/// Where an Envoy takes its resources from.
+/// The xDS server that an Envoy connects to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Discovery {
-    /// A Unix socket of this host.
+    /// A local Unix socket.
     Socket(PathBuf),
-    /// A server elsewhere.
-    Certified(Certified),
+    /// A remote server, over mTLS.
+    Certified(RemoteDiscovery),
 }
 
-/// A server that shows a certificate and is shown one.
+/// A remote xDS server that is reached over mTLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Certified {
-    /// Its name, or an address.
+pub struct RemoteDiscovery {
+    /// Its hostname or IP address.
     pub host: String,
     /// Its port.
     pub port: u16,
-    /// The folder with `ca.crt`, `tls.crt` and `tls.key`. They are read again when a file is moved into it, as a
+    /// The directory with `ca.crt`, `tls.crt` and `tls.key`. They are reloaded when a file is moved into it, as the
     /// kubelet does when a Secret changes.
     pub certificates: PathBuf,
-    /// The folder of [`files`](Self::files).
+    /// The directory that holds [`files`](Self::files).
     pub files: PathBuf,
 }
 
 impl Discovery {
-    /// The gRPC service of the streams.
+    /// The gRPC service for ADS.
     pub(super) fn service(&self) -> Value {
-        // An Envoy whose controller is replaced finds the next one soon.
+        // Retry quickly, so that Envoy soon reconnects when its controller is replaced.
         let retries = json!({ "retry_back_off": { "base_interval": "0.2s", "max_interval": "3s" } });
         json!({ "envoy_grpc": { "cluster_name": CLUSTER, "retry_policy": retries } })
     }
 
-    /// The static cluster that it is.
+    /// The static cluster of the xDS server.
     pub(super) fn cluster(&self) -> Value {
         let (kind, address) = match self {
             Discovery::Socket(path) => ("STATIC", super::pipe(path)),
@@ -68,7 +68,7 @@ impl Discovery {
                 "envoy.extensions.upstreams.http.v3.HttpProtocolOptions": {
                     "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
                     "explicit_http_config": { "http2_protocol_options": {
-                        // A controller that is gone without a word is noticed.
+                        // Detects a controller that vanished without closing the connection.
                         "connection_keepalive": { "interval": "10s", "timeout": "5s" },
                     } },
                 },
@@ -81,9 +81,9 @@ impl Discovery {
     }
 }
 
-impl Certified {
+impl RemoteDiscovery {
     fn transport_socket(&self) -> Value {
-        let by_file = |name: &str, file: &str| {
+        let sds_from_file = |name: &str, file: &str| {
             let source = json!({ "path_config_source": { "path": self.files.join(file) } });
             json!({ "name": name, "sds_config": source })
         };
@@ -98,18 +98,18 @@ impl Certified {
                         "tls_maximum_protocol_version": "TLSv1_3",
                     },
                     "alpn_protocols": ["h2"],
-                    "tls_certificate_sds_secret_configs": [by_file("certificate", CERTIFICATE)],
+                    "tls_certificate_sds_secret_configs": [sds_from_file("certificate", CERTIFICATE)],
                     "combined_validation_context": {
                         "default_validation_context": { "match_typed_subject_alt_names": [controller] },
-                        "validation_context_sds_secret_config": by_file("authority", AUTHORITY),
+                        "validation_context_sds_secret_config": sds_from_file("authority", AUTHORITY),
                     },
                 },
             },
         })
     }
 
-    /// The files that Envoy's certificate and authorities are found by, by name. Envoy follows changes of what it gets by
-    /// discovery alone, so that these stand between.
+    /// The SDS files that point to the certificate and the CA bundle, by file name. They are needed because Envoy
+    /// reloads only the certificates that it gets through SDS.
     #[must_use]
     pub fn files(&self) -> BTreeMap<&'static str, Value> {
         let file = |name: &str| json!({ "filename": self.certificates.join(name) });

@@ -1,23 +1,23 @@
-//! Services that an Envoy sends its metrics to. It looks for their clusters when it starts, so that these are static.
+//! Envoy's stats sinks. Envoy looks up their clusters at startup, so those are static.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// A service that metrics are sent to, by OpenTelemetry's protocol.
+/// An OTLP collector that metrics are sent to.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetricSink {
-    /// Its cluster, as Envoy reads it.
+    /// Its cluster, in Envoy's JSON format.
     pub cluster: Value,
-    /// The host that it is asked as.
+    /// The `:authority` of the gRPC requests.
     pub authority: String,
-    /// Headers that are sent along.
+    /// Additional request headers.
     pub headers: Vec<(String, String)>,
-    /// What is said of the proxy.
+    /// Resource attributes that describe the proxy.
     pub attributes: BTreeMap<String, String>,
-    /// Whether counters are told as what came since they were told last.
+    /// Whether counters are reported as deltas since the previous export.
     pub counter_deltas: bool,
-    /// Whether histograms are.
+    /// Whether histograms are reported as deltas.
     pub histogram_deltas: bool,
 }
 

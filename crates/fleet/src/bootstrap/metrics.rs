@@ -1,4 +1,4 @@
-//! Which metrics an Envoy keeps, and how it tells them.
+//! Which metrics an Envoy keeps, and how it exports them.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::metrics::{
@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::MetricSink;
 
-/// Statistics that are kept whatever is asked for: Envoy itself counts on some of them, and whoever ends it on how many
-/// connections there still are. Each is the end of a name.
-const NEEDED: [&str; 5] = [
+/// The name suffixes of stats that are always kept. Envoy itself relies on some, and draining relies on the number
+/// of active connections.
+const REQUIRED_STATS: [&str; 5] = [
     "cluster_manager.warming_clusters",
     ".membership_total",
     ".membership_healthy",
@@ -19,24 +19,24 @@ const NEEDED: [&str; 5] = [
     ".downstream_cx_active",
 ];
 
-/// An answer of fewer bytes is never compressed: Envoy takes no lower limit.
-const LEAST_COMPRESSED: u64 = 30;
+/// The smallest response that is compressed, in bytes. Envoy accepts no lower limit.
+const MIN_COMPRESSED_BYTES: u64 = 30;
 
-/// Which metrics an Envoy keeps, and how it tells them.
+/// Which metrics an Envoy keeps, and how it exports them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Metrics {
-    /// Whether nobody may ask for them.
+    /// Whether the Prometheus endpoint is disabled.
     pub hidden: bool,
-    /// How answers are compressed.
+    /// The compression of Prometheus responses.
     pub compression: Option<Compression>,
-    /// Those that are kept, beside what is needed in any case; all if empty.
+    /// The stats to keep, besides those that are always needed. If empty, all are kept.
     pub kept: Vec<StringMatch>,
-    /// Where they are sent.
+    /// The sinks that metrics are pushed to.
     pub sinks: Vec<MetricSink>,
 }
 
 impl Metrics {
-    /// As an EnvoyProxy says, but for where they are sent, which other objects say as well.
+    /// Reads an EnvoyProxy's settings. Sinks are left empty, because they depend on other objects too.
     #[must_use]
     pub fn of(settings: Option<&EnvoyProxySpec>) -> Metrics {
         let telemetry = settings.and_then(|settings| settings.telemetry.as_ref());
@@ -52,17 +52,17 @@ impl Metrics {
         }
     }
 
-    /// `stats_config`, if anything is to be said.
-    pub(super) fn kept(&self) -> Option<Value> {
+    /// The `stats_config`, unless all stats are kept.
+    pub(super) fn stats_config(&self) -> Option<Value> {
         if self.kept.is_empty() {
             return None;
         }
-        let needed = NEEDED.map(|end| json!({ "suffix": end }));
+        let needed = REQUIRED_STATS.map(|end| json!({ "suffix": end }));
         let patterns: Vec<Value> = self.kept.iter().filter_map(pattern).chain(needed).collect();
         Some(json!({ "stats_matcher": { "inclusion_list": { "patterns": patterns } } }))
     }
 
-    /// The filter that compresses answers.
+    /// The filter that compresses responses.
     pub(super) fn compressor(&self) -> Option<Value> {
         let compression = self.compression.as_ref()?;
         let algorithm = match &compression.compression_type {
@@ -71,13 +71,13 @@ impl Metrics {
             CompressionType::Zstd => "zstd.compressor.v3.Zstd",
             CompressionType::Other(_) => return None,
         };
-        let least = compression.min_content_length.as_ref().and_then(ByteQuantity::bytes);
+        let min_length = compression.min_content_length.as_ref().and_then(ByteQuantity::bytes);
         Some(json!({
             "name": "envoy.filters.http.compressor",
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.compressor.v3.Compressor",
                 "response_direction_config": {
-                    "common_config": { "min_content_length": least.unwrap_or(LEAST_COMPRESSED) },
+                    "common_config": { "min_content_length": min_length.unwrap_or(MIN_COMPRESSED_BYTES) },
                 },
                 "compressor_library": {
                     "name": "metrics",
@@ -90,10 +90,10 @@ impl Metrics {
     }
 }
 
-/// A matcher of names of statistics.
-fn pattern(wanted: &StringMatch) -> Option<Value> {
-    let value = &*wanted.value;
-    Some(match &wanted.match_type {
+/// A matcher for stat names.
+fn pattern(matcher: &StringMatch) -> Option<Value> {
+    let value = &*matcher.value;
+    Some(match &matcher.match_type {
         None | Some(StringMatchType::Exact) => json!({ "exact": value }),
         Some(StringMatchType::Prefix) => json!({ "prefix": value }),
         Some(StringMatchType::Suffix) => json!({ "suffix": value }),

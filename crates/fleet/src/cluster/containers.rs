@@ -6,36 +6,45 @@ use portcullis_api::core_shapes::Embedded;
 use portcullis_api::merge::Merge;
 use serde_json::{Value, json};
 
-use super::arguments::{self, Ending, PROGRAM};
-use super::manifest::Making;
+use super::arguments::{self, DrainConfig, PROGRAM};
+use super::manifest::ManifestBuilder;
 use super::program::{BOOTSTRAP, CERTIFICATES, Program, STATE_FOLDER};
-use super::{Fleet, Supply, pods};
+use super::{Fleet, PodInputs, pods};
 
-/// The container of the proxy.
-pub(super) fn proxy(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Value {
+/// The proxy container.
+pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Value {
     let settings = fleet.container_settings();
-    let mut container = match &supply.program {
+    let mut container = match &inputs.program {
         Program::Envoy(envoy) => json!({
             "command": ["envoy"],
             "args": arguments::envoy(fleet, envoy),
-            "lifecycle": {"preStop": {"exec": {"command": Ending::of(fleet.settings.as_deref()).hook()}}},
+            "lifecycle": {"preStop": {"exec": {"command": DrainConfig::of(fleet.settings.as_deref()).pre_stop_command()}}},
         }),
         Program::Native(native) => json!({"args": arguments::native(fleet, native)}),
     };
     let fields = [
-        ("name", supply.program.container().into()),
-        ("image", image(fleet, &supply.program).into()),
+        ("name", inputs.program.container().into()),
+        ("image", image(fleet, &inputs.program).into()),
         ("imagePullPolicy", "IfNotPresent".into()),
-        ("env", list(making, fleet, "env", identity(), &written(settings.map(|settings| &*settings.env)))),
-        ("ports", json!([{"name": "observed", "containerPort": fleet.observed_port(), "protocol": "TCP"}])),
+        (
+            "env",
+            merge_list(
+                builder,
+                fleet,
+                "env",
+                identity_env(),
+                &to_json(settings.map(|settings| &*settings.env)),
+            ),
+        ),
+        ("ports", json!([{"name": "observed", "containerPort": fleet.metrics_port(), "protocol": "TCP"}])),
         ("startupProbe", probe(fleet, "/livez", 1, 120)),
         ("readinessProbe", probe(fleet, "/readyz", 5, 2)),
         ("terminationMessagePolicy", "FallbackToLogsOnError".into()),
-        ("resources", resources(fleet, &supply.program)),
+        ("resources", resources(fleet, &inputs.program)),
         ("securityContext", security(fleet)),
         ("volumeMounts", {
-            let more = written(settings.map(|settings| &*settings.volume_mounts));
-            list(making, fleet, "volumeMounts", mounts(&supply.program), &more)
+            let more = to_json(settings.map(|settings| &*settings.volume_mounts));
+            merge_list(builder, fleet, "volumeMounts", mounts(&inputs.program), &more)
         }),
     ];
     if let Value::Object(container) = &mut container {
@@ -44,9 +53,9 @@ pub(super) fn proxy(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Valu
     container
 }
 
-/// The containers that run before that of the proxy: one lays our program beside an Envoy, which drains it.
-pub(super) fn init(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Vec<Value> {
-    let ours = match &supply.program {
+/// The init containers. For Envoy, one of them installs our binary, which drains it on shutdown.
+pub(super) fn init(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Vec<Value> {
+    let ours = match &inputs.program {
         Program::Envoy(envoy) => vec![json!({
             "name": "portcullis-drain",
             "image": envoy.own_image,
@@ -59,16 +68,16 @@ pub(super) fn init(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Vec<V
         Program::Native(_) => Vec::new(),
     };
     let deployment = fleet.kubernetes().and_then(|settings| settings.deployment.as_ref());
-    let more = written(deployment.map(|deployment| &*deployment.init_containers));
-    match list(making, fleet, "initContainers", ours, &more) {
+    let more = to_json(deployment.map(|deployment| &*deployment.init_containers));
+    match merge_list(builder, fleet, "initContainers", ours, &more) {
         Value::Array(containers) => containers,
         _ => Vec::new(),
     }
 }
 
-/// Entries of the settings over ours.
-pub(super) fn list(
-    making: &mut Making,
+/// Merges the user's list entries over ours, by strategic merge.
+pub(super) fn merge_list(
+    builder: &mut ManifestBuilder,
     fleet: &Fleet,
     name: &str,
     ours: Vec<Value>,
@@ -78,19 +87,19 @@ pub(super) fn list(
         .list(name, ours, more)
         .unwrap_or_else(|error| {
             let (resource, _) = fleet.workload();
-            making.problem(format!("provider.kubernetes.envoy{}", resource.kind()), error.to_string());
+            builder.error(format!("provider.kubernetes.envoy{}", resource.kind()), error.to_string());
             Vec::new()
         })
         .into()
 }
 
-/// Values as they are written.
-pub(super) fn written<T>(values: Option<&[Embedded<T>]>) -> Vec<Value> {
+/// The values as raw JSON.
+pub(super) fn to_json<T>(values: Option<&[Embedded<T>]>) -> Vec<Value> {
     values.into_iter().flatten().map(|value| value.as_json().clone()).collect()
 }
 
-/// What names the pod to the controller.
-fn identity() -> Vec<Value> {
+/// The environment variables that identify the pod to the controller.
+fn identity_env() -> Vec<Value> {
     let fields = [
         ("POD_NAME", "metadata.name"),
         ("POD_NAMESPACE", "metadata.namespace"),
@@ -100,7 +109,7 @@ fn identity() -> Vec<Value> {
     fields.map(variable).to_vec()
 }
 
-/// The image of the settings, or ours in the repository of the settings.
+/// The configured image, or else our default, in the configured repository if there is one.
 fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
     let ours = program.image();
     let Some(settings) = fleet.container_settings() else { return ours.into() };
@@ -117,7 +126,7 @@ fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
 
 fn probe(fleet: &Fleet, path: &str, period: u32, failures: u32) -> Value {
     json!({
-        "httpGet": {"path": path, "port": fleet.observed_port(), "scheme": "HTTP"},
+        "httpGet": {"path": path, "port": fleet.metrics_port(), "scheme": "HTTP"},
         "periodSeconds": period, "timeoutSeconds": 2, "failureThreshold": failures,
     })
 }
@@ -134,7 +143,7 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
 
 fn security(fleet: &Fleet) -> Value {
     let settings = fleet.container_settings().and_then(|settings| settings.security_context.as_ref());
-    pods::over(pods::restricted(), settings.map(Embedded::as_json))
+    pods::with_overrides(pods::restricted(), settings.map(Embedded::as_json))
 }
 
 fn mounts(program: &Program) -> Vec<Value> {

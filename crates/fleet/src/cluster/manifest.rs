@@ -1,4 +1,4 @@
-//! Objects as they are applied, and what keeps one from being made.
+//! Builds manifests, and collects the settings that cannot be applied.
 
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
@@ -10,22 +10,22 @@ use serde_json::{Map, Value};
 
 use super::{Fleet, metadata, patch};
 
-/// The kinds of objects that a fleet is made of.
+/// The kinds of objects in a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Resource {
-    /// Who the pods are to the cluster.
+    /// The pods' identity in the cluster.
     ServiceAccount,
-    /// An Envoy's bootstrap.
+    /// Envoy's bootstrap.
     ConfigMap,
-    /// How the pods are reached.
+    /// Exposes the pods.
     Service,
-    /// The pods, as many as are asked for.
+    /// Runs the requested number of pods.
     Deployment,
-    /// The pods, one on each node.
+    /// Runs one pod per node.
     DaemonSet,
-    /// How many pods are asked for.
+    /// Scales the Deployment.
     HorizontalPodAutoscaler,
-    /// How many pods may be taken away at a time.
+    /// Limits voluntary evictions.
     PodDisruptionBudget,
 }
 
@@ -55,7 +55,7 @@ impl Resource {
         }
     }
 
-    /// The group of its kind; none for that of the core.
+    /// Its API group. Empty for the core group.
     #[must_use]
     pub fn group(self) -> &'static str {
         match self {
@@ -66,19 +66,19 @@ impl Resource {
         }
     }
 
-    /// The version in which it is written.
+    /// Its API version.
     #[must_use]
     pub fn version(self) -> &'static str {
         if self == Self::HorizontalPodAutoscaler { "v2" } else { "v1" }
     }
 
-    /// Its name in paths of the API.
+    /// Its name in API paths.
     #[must_use]
     pub fn plural(self) -> String {
         format!("{}s", self.kind().to_ascii_lowercase())
     }
 
-    /// Its group and version, as objects name them.
+    /// Its `apiVersion`.
     #[must_use]
     pub fn api_version(self) -> String {
         match self.group() {
@@ -87,8 +87,8 @@ impl Resource {
         }
     }
 
-    /// What of a value does not fit the kind, if anything.
-    fn misfit(self, value: &Value) -> Option<String> {
+    /// The error, if the value does not deserialize as this kind.
+    fn schema_error(self, value: &Value) -> Option<String> {
         fn read<T: DeserializeOwned>(value: &Value) -> Option<String> {
             T::deserialize(value).err().map(|error| error.to_string())
         }
@@ -104,40 +104,40 @@ impl Resource {
     }
 }
 
-/// An object of a fleet, as server-side apply takes it.
+/// An object of a fleet, ready for server-side apply.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
     /// Its kind.
     pub resource: Resource,
     /// Its name.
     pub name: String,
-    /// Whether one of this name that is somebody else's does as well: it was asked for by name.
+    /// Whether an existing object of another owner is acceptable, because the user asked for it by name.
     pub may_be_foreign: bool,
-    /// All of it.
+    /// The complete object.
     pub body: Value,
 }
 
-/// What of the settings cannot be put into effect.
+/// A setting that cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{path}: {message}")]
-pub struct Problem {
+pub struct SettingsError {
     /// The field of the EnvoyProxy.
     pub path: String,
     /// What is wrong with it.
     pub message: String,
 }
 
-/// Objects that are being made.
+/// Collects a fleet's manifests and errors.
 #[derive(Debug, Default)]
-pub(super) struct Making {
+pub(super) struct ManifestBuilder {
     manifests: Vec<Manifest>,
-    problems: Vec<Problem>,
+    errors: Vec<SettingsError>,
 }
 
-/// What the settings say about an object as such.
+/// The user's overrides for one object.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Wishes<'a> {
-    /// Its field below `provider.kubernetes`.
+pub(super) struct ObjectOverrides<'a> {
+    /// Its field under `provider.kubernetes`.
     pub(super) field: &'static str,
     pub(super) name: Option<&'a str>,
     pub(super) patch: Option<&'a Patch>,
@@ -145,34 +145,34 @@ pub(super) struct Wishes<'a> {
     pub(super) annotations: Option<&'a Map<String, Value>>,
 }
 
-impl Making {
-    /// Adds an object with these fields beside its kind and metadata. Says by which name.
+impl ManifestBuilder {
+    /// Adds an object with these fields plus its kind and metadata. Returns its name.
     pub(super) fn add(
         &mut self,
         fleet: &Fleet,
         resource: Resource,
-        wishes: &Wishes<'_>,
+        overrides: &ObjectOverrides<'_>,
         fields: Value,
     ) -> String {
-        let name = wishes.name.map_or_else(|| fleet.name(), str::to_owned);
+        let name = overrides.name.map_or_else(|| fleet.name(), str::to_owned);
         let mut body = fields;
         if let Value::Object(body) = &mut body {
             body.insert("apiVersion".to_owned(), resource.api_version().into());
             body.insert("kind".to_owned(), resource.kind().into());
-            let metadata = metadata::metadata(fleet, &name, wishes.labels, wishes.annotations);
+            let metadata = metadata::metadata(fleet, &name, overrides.labels, overrides.annotations);
             body.insert("metadata".to_owned(), metadata);
         }
-        if let Some(patch) = wishes.patch {
-            body = self.patched(fleet, resource, wishes.field, patch, body);
+        if let Some(patch) = overrides.patch {
+            body = self.patched(fleet, resource, overrides.field, patch, body);
         }
-        let may_be_foreign = resource == Resource::ServiceAccount && wishes.name.is_some();
+        let may_be_foreign = resource == Resource::ServiceAccount && overrides.name.is_some();
         self.manifests.push(Manifest { resource, name: name.clone(), may_be_foreign, body });
         name
     }
 
-    /// Notes what cannot be put into effect, at a field below `spec`.
-    pub(super) fn problem(&mut self, path: impl Into<String>, message: impl Into<String>) {
-        self.problems.push(Problem { path: format!("spec.{}", path.into()), message: message.into() });
+    /// Records an error at a field under `spec`.
+    pub(super) fn error(&mut self, path: impl Into<String>, message: impl Into<String>) {
+        self.errors.push(SettingsError { path: format!("spec.{}", path.into()), message: message.into() });
     }
 
     fn patched(
@@ -187,40 +187,40 @@ impl Making {
         let patched = match patch::apply(patch, body.clone()) {
             Ok(patched) => patched,
             Err(error) => {
-                self.problem(format!("{path}.{}", error.field), error.message);
+                self.error(format!("{path}.{}", error.field), error.message);
                 return body;
             }
         };
         if let Some(changed) = changed_identity(fleet, &body, &patched) {
-            self.problem(
+            self.error(
                 format!("{path}.value"),
-                format!("{changed} cannot be changed: the object is known by it"),
+                format!("{changed} cannot be changed: it identifies the object"),
             );
             return body;
         }
-        if let Some(misfit) = resource.misfit(&patched) {
-            self.problem(
+        if let Some(schema_error) = resource.schema_error(&patched) {
+            self.error(
                 format!("{path}.value"),
-                format!("what comes of it is no {}: {misfit}", resource.kind()),
+                format!("the patched object is not a valid {}: {schema_error}", resource.kind()),
             );
             return body;
         }
         patched
     }
 
-    /// All of them, unless something is wrong with any.
-    pub(super) fn finish(mut self, fleet: &Fleet) -> Result<Vec<Manifest>, Vec<Problem>> {
+    /// Returns the manifests, or all errors if there are any.
+    pub(super) fn finish(mut self, fleet: &Fleet) -> Result<Vec<Manifest>, Vec<SettingsError>> {
         for manifest in &self.manifests {
-            if let Some(misfit) = manifest.resource.misfit(&manifest.body) {
-                let message = format!("{} {}: {misfit}", manifest.resource.kind(), fleet.name());
-                self.problems.push(Problem { path: "spec.provider.kubernetes".to_owned(), message });
+            if let Some(schema_error) = manifest.resource.schema_error(&manifest.body) {
+                let message = format!("{} {}: {schema_error}", manifest.resource.kind(), fleet.name());
+                self.errors.push(SettingsError { path: "spec.provider.kubernetes".to_owned(), message });
             }
         }
-        if self.problems.is_empty() { Ok(self.manifests) } else { Err(self.problems) }
+        if self.errors.is_empty() { Ok(self.manifests) } else { Err(self.errors) }
     }
 }
 
-/// What of that by which an object is found again differs.
+/// The first identifying field or label that a patch changed.
 fn changed_identity(fleet: &Fleet, before: &Value, after: &Value) -> Option<String> {
     let fixed = [
         "/apiVersion",

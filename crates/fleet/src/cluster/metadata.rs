@@ -1,4 +1,4 @@
-//! Labels, annotations and owners of what a fleet is made of.
+//! The labels, annotations and owner references of a fleet's objects.
 
 use std::collections::BTreeMap;
 
@@ -7,17 +7,17 @@ use serde_json::{Map, Value, json};
 
 use super::{Fleet, names};
 
-/// The label that says who made an object.
+/// The label that marks an object as ours.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "portcullis");
-/// The label that says for which Gateway (GEP-1762).
+/// The label that names the Gateway (GEP-1762).
 pub const GATEWAY_NAME: &str = "gateway.networking.k8s.io/gateway-name";
-/// The label that says for which GatewayClass.
+/// The label that names the GatewayClass.
 pub const CLASS_NAME: &str = "gateway.networking.k8s.io/gateway-class-name";
-/// The label by which the pods of a fleet are selected. It does not name the class of a Gateway: selectors cannot
-/// change, and classes can.
+/// The label that selects a fleet's pods. It does not include the Gateway's class, which can change, while
+/// selectors are immutable.
 pub const FLEET: &str = "portcullis.dev/fleet";
 
-/// Metadata of an object with this name, and with what the settings add; what is ours to say stays.
+/// The metadata of an object, with the user's labels and annotations. Our own labels cannot be overridden.
 pub(super) fn metadata(
     fleet: &Fleet,
     name: &str,
@@ -46,12 +46,12 @@ pub(super) fn annotations(fleet: &Fleet, more: Option<&Map<String, Value>>) -> M
     with(&fleet.annotations, more)
 }
 
-/// By which the pods are told from all others, always.
+/// The fleet's immutable pod selector.
 pub(super) fn selector(fleet: &Fleet) -> Value {
     json!({ FLEET: identity(fleet) })
 }
 
-/// The labels that an object of ours is known by.
+/// The labels that identify our objects.
 pub(super) fn own_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
     let mut labels = vec![
         (MANAGED_BY.0, MANAGED_BY.1.to_owned()),
@@ -69,8 +69,8 @@ fn identity(fleet: &Fleet) -> String {
     names::label_value(&format!("{kind}.{}", fleet.owner.name))
 }
 
-fn with(of_fleet: &BTreeMap<String, String>, more: Option<&Map<String, Value>>) -> Map<String, Value> {
-    let of_fleet = of_fleet.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
+fn with(inherited: &BTreeMap<String, String>, more: Option<&Map<String, Value>>) -> Map<String, Value> {
+    let inherited = inherited.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
     let more = more.into_iter().flatten().map(|(name, value)| (name.clone(), value.clone()));
-    of_fleet.chain(more).collect()
+    inherited.chain(more).collect()
 }

@@ -4,48 +4,49 @@ use std::fmt::Write;
 
 use sha2::{Digest, Sha256};
 
-/// What names of Services and values of labels may have, in bytes.
-const MAX: usize = 63;
+/// The maximum length of a Service name or label value, in bytes.
+const MAX_LENGTH: usize = 63;
 
-/// The names that the Service of a Gateway may have, the preferred one first: `<gateway>-<class>` (GEP-1762), and
-/// the same with a hash of both, for when that is no name of a Service or belongs to somebody else.
+/// The candidate names of a Gateway's Service, preferred first: `<gateway>-<class>` (GEP-1762), then the same with
+/// a hash suffix, for when the first is not a valid Service name or is taken.
 #[must_use]
 pub fn service_names(gateway: &str, class: &str) -> Vec<String> {
     let plain = format!("{gateway}-{class}");
-    let changed =
-        plain.contains('.') || plain.len() > MAX || !plain.starts_with(|c: char| c.is_ascii_lowercase());
-    let mut words = plain.replace('.', "-");
-    if !words.starts_with(|c: char| c.is_ascii_lowercase()) {
-        words.insert_str(0, "gateway-");
+    let changed = plain.contains('.')
+        || plain.len() > MAX_LENGTH
+        || !plain.starts_with(|c: char| c.is_ascii_lowercase());
+    let mut prefix = plain.replace('.', "-");
+    if !prefix.starts_with(|c: char| c.is_ascii_lowercase()) {
+        prefix.insert_str(0, "gateway-");
     }
-    let with_hash = hashed(&words, &format!("{gateway}/{class}"));
+    let with_hash = hashed(&prefix, &format!("{gateway}/{class}"));
     if changed { vec![with_hash] } else { vec![plain, with_hash] }
 }
 
-/// The name of what serves all Gateways of a class.
+/// The name of the fleet that serves all Gateways of a class.
 pub(super) fn merged(class: &str) -> String {
     service_names("gateways", class).swap_remove(0)
 }
 
-/// A name as the value of a label: as it is, or cut and ending in a hash.
+/// A name as a label value: unchanged if it fits, otherwise truncated with a hash suffix.
 #[must_use]
 pub fn label_value(name: &str) -> String {
-    if name.len() <= MAX { name.to_owned() } else { hashed(name, name) }
+    if name.len() <= MAX_LENGTH { name.to_owned() } else { hashed(name, name) }
 }
 
-/// Words, cut so that they fit with a hash of what they are about.
+/// Appends a hash of `whole` to `prefix`, which is truncated so that the result fits in 63 bytes.
 #[must_use]
-pub fn hashed(words: &str, whole: &str) -> String {
+pub fn hashed(prefix: &str, whole: &str) -> String {
     let hash = digest(whole.as_bytes(), 4);
-    let mut end = words.len().min(MAX - 1 - hash.len());
-    while !words.is_char_boundary(end) {
+    let mut end = prefix.len().min(MAX_LENGTH - 1 - hash.len());
+    while !prefix.is_char_boundary(end) {
         end -= 1;
     }
-    let cut = words.get(..end).unwrap_or_default().trim_end_matches(['-', '.', '_']);
+    let cut = prefix.get(..end).unwrap_or_default().trim_end_matches(['-', '.', '_']);
     format!("{cut}-{hash}")
 }
 
-/// The first bytes of a SHA-256, as hexadecimal digits: what something is known by that is longer.
+/// The first `length` bytes of the SHA-256 digest, in hexadecimal.
 #[must_use]
 pub fn digest(bytes: &[u8], length: usize) -> String {
     let digest = Sha256::digest(bytes);
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_fits_is_kept_and_any_other_is_cut_and_hashed() {
+    fn a_name_that_fits_is_kept_and_any_other_is_truncated_and_hashed() {
         let first = |gateway: &str, class| service_names(gateway, class).swap_remove(0);
         assert_eq!(first("web", "portcullis"), "web-portcullis");
         assert_eq!(first("web.example", "portcullis"), "web-example-portcullis-c21a9659");
@@ -70,11 +71,7 @@ mod tests {
         let name = first(&long, "portcullis");
         assert_eq!((name.len(), name.starts_with(&"a".repeat(54))), (63, true));
         assert_ne!(name, first(&"a".repeat(252), "portcullis"));
-        assert_eq!(
-            service_names("web", "portcullis").len(),
-            2,
-            "the second is for when the first is somebody else's"
-        );
+        assert_eq!(service_names("web", "portcullis").len(), 2, "the second is used if the first is taken");
     }
 
     #[test]

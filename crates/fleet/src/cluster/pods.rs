@@ -1,39 +1,39 @@
-//! The pods of a fleet: they may do nothing but serve.
+//! A fleet's pod template, with least privilege.
 
 use portcullis_api::core_shapes::Embedded;
 use serde_json::{Map, Value, json};
 
-use super::arguments::Ending;
-use super::containers::{self, list, written};
-use super::manifest::Making;
+use super::arguments::DrainConfig;
+use super::containers::{self, merge_list, to_json};
+use super::manifest::ManifestBuilder;
 use super::program::Program;
-use super::{Fleet, Supply, metadata, names};
+use super::{Fleet, PodInputs, metadata, names};
 use crate::bootstrap::Metrics;
 
-/// The user and group of proxies: nobody's in particular.
+/// The unprivileged user and group ID of proxies.
 const USER: u32 = 65_532;
-/// Read by the group, 0440: the files belong to root.
-const GROUP_READS: u32 = 0o440;
+/// Mode 0440: the files belong to root and are read through the group.
+const GROUP_READABLE: u32 = 0o440;
 
-/// What pods show the controller.
+/// The pods' mTLS credentials.
 pub(super) const CERTIFICATES_VOLUME: &str = "portcullis-xds";
-/// An Envoy's bootstrap.
+/// Envoy's bootstrap.
 pub(super) const BOOTSTRAP_VOLUME: &str = "portcullis-bootstrap";
-/// Our program beside an Envoy.
+/// Our binary, in an Envoy pod.
 pub(super) const PROGRAM_VOLUME: &str = "portcullis-program";
 /// The socket of Envoy's admin endpoint.
 pub(super) const RUN_VOLUME: &str = "portcullis-run";
-/// What our data plane remembers.
+/// The native proxy's saved state.
 pub(super) const STATE_VOLUME: &str = "portcullis-state";
 
 /// The pod template.
-pub(super) fn template(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Value {
+pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Value {
     let settings = fleet.pod_settings();
     let labels = settings.map(|settings| super::map(&settings.labels)).unwrap_or_default();
-    let mut annotations = scraping(fleet);
+    let mut annotations = scrape_annotations(fleet);
     annotations.extend(settings.map(|settings| super::map(&settings.annotations)).unwrap_or_default());
-    if let Program::Envoy(envoy) = &supply.program {
-        // Envoy reads its bootstrap once.
+    if let Program::Envoy(envoy) = &inputs.program {
+        // Envoy reads its bootstrap only at startup, so a change must restart the pods.
         let digest = names::digest(envoy.bootstrap.as_bytes(), 8);
         annotations.insert("portcullis.dev/bootstrap".to_owned(), digest.into());
     }
@@ -41,64 +41,64 @@ pub(super) fn template(fleet: &Fleet, supply: &Supply, making: &mut Making) -> V
         "labels": metadata::labels(fleet, Some(&labels)),
         "annotations": metadata::annotations(fleet, Some(&annotations)),
     });
-    json!({"metadata": metadata, "spec": spec(fleet, supply, making)})
+    json!({"metadata": metadata, "spec": spec(fleet, inputs, builder)})
 }
 
-fn spec(fleet: &Fleet, supply: &Supply, making: &mut Making) -> Map<String, Value> {
+fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map<String, Value> {
     let settings = fleet.pod_settings();
     let ours = json!({
         "serviceAccountName": fleet.service_account(),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
-        "terminationGracePeriodSeconds": Ending::of(fleet.settings.as_deref()).grace(),
-        "containers": [containers::proxy(fleet, supply, making)],
+        "terminationGracePeriodSeconds": DrainConfig::of(fleet.settings.as_deref()).grace_period_seconds(),
+        "containers": [containers::proxy(fleet, inputs, builder)],
     });
     let Value::Object(mut spec) = ours else { return Map::new() };
-    let mut say = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
+    let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
     let security = settings.and_then(|settings| settings.security_context.as_ref());
-    say("securityContext", over(pod_security(), security.map(Embedded::as_json)));
-    let before = containers::init(fleet, supply, making);
-    if !before.is_empty() {
-        say("initContainers", before.into());
+    set("securityContext", with_overrides(pod_security(), security.map(Embedded::as_json)));
+    let init_containers = containers::init(fleet, inputs, builder);
+    if !init_containers.is_empty() {
+        set("initContainers", init_containers.into());
     }
-    let volumes = written(settings.map(|settings| &*settings.volumes));
-    say("volumes", list(making, fleet, "volumes", self::volumes(fleet, supply), &volumes));
-    let spread = written(settings.map(|settings| &*settings.topology_spread_constraints));
-    say("topologySpreadConstraints", if spread.is_empty() { self::spread(fleet) } else { spread.into() });
+    let volumes = to_json(settings.map(|settings| &*settings.volumes));
+    set("volumes", merge_list(builder, fleet, "volumes", self::volumes(fleet, inputs), &volumes));
+    let spread = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
+    set("topologySpreadConstraints", if spread.is_empty() { self::spread(fleet) } else { spread.into() });
     let Some(settings) = settings else { return spec };
     if let Some(affinity) = &settings.affinity {
-        say("affinity", affinity.as_json().clone());
+        set("affinity", affinity.as_json().clone());
     }
     let lists = [
-        ("tolerations", written(Some(&*settings.tolerations))),
-        ("imagePullSecrets", written(Some(&*settings.image_pull_secrets))),
+        ("tolerations", to_json(Some(&*settings.tolerations))),
+        ("imagePullSecrets", to_json(Some(&*settings.image_pull_secrets))),
     ];
     for (field, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
-        say(field, values.into());
+        set(field, values.into());
     }
     if !settings.node_selector.is_empty() {
-        say("nodeSelector", super::map(&settings.node_selector).into());
+        set("nodeSelector", super::map(&settings.node_selector).into());
     }
     if let Some(class) = settings.priority_class_name.as_deref() {
-        say("priorityClassName", class.into());
+        set("priorityClassName", class.into());
     }
     spec
 }
 
-/// By what Prometheus finds pods, where it is set up that way.
-fn scraping(fleet: &Fleet) -> Map<String, Value> {
+/// The conventional annotations for Prometheus' pod discovery.
+fn scrape_annotations(fleet: &Fleet) -> Map<String, Value> {
     if Metrics::of(fleet.settings.as_deref()).hidden {
         return Map::new();
     }
     let annotations = [
         ("scrape", "true".to_owned()),
         ("path", "/metrics".to_owned()),
-        ("port", fleet.observed_port().to_string()),
+        ("port", fleet.metrics_port().to_string()),
     ];
     annotations.into_iter().map(|(name, value)| (format!("prometheus.io/{name}"), value.into())).collect()
 }
 
-/// Whoever breaks in has no privilege, and may open what ports listeners have without one.
+/// Runs without privileges. The sysctl lets the proxy bind ports below 1024 without a capability.
 fn pod_security() -> Value {
     json!({
         "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER,
@@ -107,7 +107,7 @@ fn pod_security() -> Value {
     })
 }
 
-/// What a container may do: nothing beside its work.
+/// The container security context, with everything unnecessary dropped.
 pub(super) fn restricted() -> Value {
     json!({
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "runAsNonRoot": true,
@@ -115,8 +115,8 @@ pub(super) fn restricted() -> Value {
     })
 }
 
-/// The fields of the settings in the place of ours.
-pub(super) fn over(ours: Value, settings: Option<&Value>) -> Value {
+/// Overrides our top-level fields with the user's.
+pub(super) fn with_overrides(ours: Value, settings: Option<&Value>) -> Value {
     match (ours, settings) {
         (Value::Object(mut ours), Some(Value::Object(settings))) => {
             ours.extend(settings.clone());
@@ -126,12 +126,12 @@ pub(super) fn over(ours: Value, settings: Option<&Value>) -> Value {
     }
 }
 
-fn volumes(fleet: &Fleet, supply: &Supply) -> Vec<Value> {
-    let secret = json!({"secretName": supply.certificates, "defaultMode": GROUP_READS});
+fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
+    let secret = json!({"secretName": inputs.certificates, "defaultMode": GROUP_READABLE});
     let mut volumes = vec![json!({"name": CERTIFICATES_VOLUME, "secret": secret})];
-    volumes.extend(match &supply.program {
+    volumes.extend(match &inputs.program {
         Program::Envoy(_) => vec![
-            json!({"name": BOOTSTRAP_VOLUME, "configMap": {"name": fleet.name(), "defaultMode": GROUP_READS}}),
+            json!({"name": BOOTSTRAP_VOLUME, "configMap": {"name": fleet.name(), "defaultMode": GROUP_READABLE}}),
             json!({"name": PROGRAM_VOLUME, "emptyDir": {}}),
             json!({"name": RUN_VOLUME, "emptyDir": {"medium": "Memory"}}),
         ],
@@ -140,7 +140,7 @@ fn volumes(fleet: &Fleet, supply: &Supply) -> Vec<Value> {
     volumes
 }
 
-/// One failing node or zone leaves the rest, if there are more.
+/// Spreads the pods over nodes and zones, so that one failure leaves the rest running.
 fn spread(fleet: &Fleet) -> Value {
     let keys = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"];
     let constraint = |key| {

@@ -1,13 +1,13 @@
-//! Ports of listeners.
+//! Listener ports.
 
 use portcullis_api::listener::{Listener, Protocol};
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
-    /// Streams.
+    /// TCP.
     Tcp,
-    /// Datagrams, QUIC among them.
+    /// UDP, including QUIC.
     Udp,
 }
 
@@ -21,7 +21,7 @@ pub struct Port {
 }
 
 impl Port {
-    /// The ports of a listener: http3 is served over both transports. None for a protocol that nobody serves.
+    /// The ports of a listener. HTTP/3 uses both transports, and an unsupported protocol has none.
     pub fn of(listener: &Listener) -> impl Iterator<Item = Port> + use<> {
         let transports: &[Transport] = match &listener.protocol {
             Protocol::Http | Protocol::Https | Protocol::Tls | Protocol::Tcp => &[Transport::Tcp],
@@ -33,7 +33,7 @@ impl Port {
         transports.iter().map(move |transport| Port { number, transport: *transport })
     }
 
-    /// The transport as Services name it.
+    /// The `protocol` of a Service port.
     #[must_use]
     pub fn protocol(self) -> &'static str {
         match self.transport {
@@ -42,7 +42,7 @@ impl Port {
         }
     }
 
-    /// Its name in a Service.
+    /// The `name` of a Service port.
     #[must_use]
     pub fn name(self) -> String {
         format!("{}-{}", self.protocol().to_ascii_lowercase(), self.number)

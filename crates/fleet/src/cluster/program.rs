@@ -1,57 +1,59 @@
-//! What the pods of a fleet run.
+//! The proxy that a fleet's pods run.
 
 use std::collections::BTreeMap;
 
-/// Where pods find what they show the controller: `tls.crt`, `tls.key` and `ca.crt`, which may be renewed.
+/// The mount path of the pods' mTLS credentials: `tls.crt`, `tls.key` and `ca.crt`. They may be renewed in place.
 pub const CERTIFICATES: &str = "/etc/portcullis/xds";
 /// The Unix socket of Envoy's admin endpoint in its pod.
 pub const ADMIN_SOCKET: &str = "/run/portcullis/admin.sock";
-/// The folder in which our own data plane keeps what it served last.
+/// The directory in which the native proxy saves its last configuration.
 pub const STATE_FOLDER: &str = "/var/lib/portcullis";
-/// The folder of an Envoy's bootstrap.
+/// The directory of Envoy's bootstrap.
 pub const BOOTSTRAP_FOLDER: &str = "/etc/portcullis/bootstrap";
-/// The folder of an Envoy's bootstrap, and the file in it.
+/// The directory and file name of Envoy's bootstrap.
 pub(super) const BOOTSTRAP: (&str, &str) = (BOOTSTRAP_FOLDER, "bootstrap.json");
-/// Where health and metrics are told, unless a listener has the port: above the ports that are usual for listeners, and
-/// below those that node ports and clients' sockets have.
-pub(super) const FIRST_OBSERVED_PORT: u16 = 19_001;
+/// The port for health and metrics, unless a listener uses it. It is above the usual listener ports, and below the
+/// node port and ephemeral ranges.
+pub(super) const FIRST_METRICS_PORT: u16 = 19_001;
 
-/// What the pods of a fleet run.
+/// The proxy that a fleet's pods run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Program {
     /// Envoy.
     Envoy(Envoy),
-    /// Our own data plane.
+    /// The native proxy.
     Native(Native),
 }
 
 /// An Envoy in a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envoy {
-    /// Its image, which has `envoy` in its path.
+    /// Its image, which must have `envoy` on its `PATH`.
     pub image: String,
-    /// Our own image, whose program drains it.
+    /// The Portcullis image, whose binary drains Envoy.
     pub own_image: String,
-    /// Its bootstrap, the same for all pods. Its admin endpoint is [`ADMIN_SOCKET`]; it tells `/readyz`, `/livez` and
-    /// `/metrics` at [`observed_port`](super::Fleet::observed_port); it names no node: the pod's arguments do.
+    /// Its bootstrap, the same for all pods. It has the admin endpoint at [`ADMIN_SOCKET`], serves `/readyz`,
+    /// `/livez` and `/metrics` on [`metrics_port`](super::Fleet::metrics_port), and leaves the node to the pod's
+    /// arguments.
     pub bootstrap: String,
-    /// Files beside the bootstrap, which that refers to in [`BOOTSTRAP_FOLDER`], by name.
+    /// Other files in [`BOOTSTRAP_FOLDER`] that the bootstrap refers to, by name.
     pub files: BTreeMap<&'static str, String>,
-    /// `node.cluster`: the Envoys that serve alike.
+    /// `node.cluster`, shared by all Envoys with the same configuration.
     pub cluster: String,
 }
 
-/// Our own data plane in a pod.
+/// The native proxy in a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Native {
     /// Its image.
     pub image: String,
-    /// Its arguments, but for those that the settings say: `--drain-delay`, `--drain-timeout`, `--workers` and `--log`.
+    /// Its arguments, except those derived from the settings: `--drain-delay`, `--drain-timeout`, `--workers` and
+    /// `--log`.
     pub arguments: Vec<String>,
 }
 
 impl Program {
-    /// The image, of which the settings may name another repository or tag.
+    /// The default image. The settings may override its repository or tag.
     pub(super) fn image(&self) -> &str {
         match self {
             Self::Envoy(envoy) => &envoy.image,
@@ -59,7 +61,7 @@ impl Program {
         }
     }
 
-    /// The name of its container. Envoy's is that which patches written for Envoy Gateway expect.
+    /// The container's name. Envoy's is the one that patches written for Envoy Gateway expect.
     pub(super) fn container(&self) -> &'static str {
         match self {
             Self::Envoy(_) => "envoy",

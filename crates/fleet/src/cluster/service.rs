@@ -1,14 +1,14 @@
-//! The Service by which the pods of a fleet are reached.
+//! The Service that exposes a fleet's pods.
 
 use portcullis_api::envoy_proxy::IpFamily;
 use portcullis_api::envoy_proxy::provider::service::{ServiceSettings, ServiceType};
 use serde_json::{Map, Value, json};
 
-use super::manifest::{Making, Resource, Wishes};
+use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
 use super::{Fleet, metadata};
 
-/// Adds it, unless there is no port to reach: the API server knows no Service without one.
-pub(super) fn make(fleet: &Fleet, making: &mut Making) {
+/// Adds the Service, unless there are no ports: the API server rejects a Service without any.
+pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     if fleet.ports.is_empty() {
         return;
     }
@@ -16,14 +16,14 @@ pub(super) fn make(fleet: &Fleet, making: &mut Making) {
     let (labels, annotations) = settings.map_or_else(Default::default, |settings| {
         (super::map(&settings.labels), super::map(&settings.annotations))
     });
-    let wishes = Wishes {
+    let overrides = ObjectOverrides {
         field: "envoyService",
         name: settings.and_then(|settings| settings.name.as_deref()),
         patch: settings.and_then(|settings| settings.patch.as_ref()),
         labels: Some(&labels),
         annotations: Some(&annotations),
     };
-    making.add(fleet, Resource::Service, &wishes, json!({"spec": spec(fleet, settings)}));
+    builder.add(fleet, Resource::Service, &overrides, json!({"spec": spec(fleet, settings)}));
 }
 
 fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value> {
@@ -35,53 +35,53 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
     let service_type = settings.and_then(|settings| settings.service_type.clone());
     let service_type = service_type.unwrap_or(ServiceType::LoadBalancer);
     let mut spec = Map::new();
-    let mut say = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
-    say("type", service_type.as_str().into());
-    say("selector", metadata::selector(fleet));
-    say("ports", ports.collect::<Vec<Value>>().into());
-    // Only then do proxies see the addresses of clients. A Service that nobody reaches from outside has no such policy.
+    let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
+    set("type", service_type.as_str().into());
+    set("selector", metadata::selector(fleet));
+    set("ports", ports.collect::<Vec<Value>>().into());
+    // Only `Local` preserves client addresses. The field is not allowed on a ClusterIP Service.
     if service_type != ServiceType::ClusterIp {
         let policy = settings.and_then(|settings| settings.external_traffic_policy.as_ref());
-        say("externalTrafficPolicy", policy.map_or("Local", |policy| policy.as_str()).into());
+        set("externalTrafficPolicy", policy.map_or("Local", |policy| policy.as_str()).into());
     }
-    families(fleet, &mut say);
+    families(fleet, &mut set);
     if let Some(settings) = settings {
-        load_balancer(settings, &mut say);
+        load_balancer(settings, &mut set);
     }
     if service_type == ServiceType::LoadBalancer
         && settings.is_none_or(|settings| settings.load_balancer_ip.is_none())
         && let [address] = fleet.addresses.as_slice()
     {
-        say("loadBalancerIP", address.to_string().into());
+        set("loadBalancerIP", address.to_string().into());
     }
     spec
 }
 
-fn families(fleet: &Fleet, say: &mut impl FnMut(&str, Value)) {
+fn families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
     let (policy, families) = match fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref()) {
         Some(IpFamily::Ipv4) => ("SingleStack", json!(["IPv4"])),
         Some(IpFamily::Ipv6) => ("SingleStack", json!(["IPv6"])),
         Some(IpFamily::DualStack) => ("RequireDualStack", json!(["IPv4", "IPv6"])),
-        // Whatever the cluster has.
-        Some(IpFamily::Other(_)) | None => return say("ipFamilyPolicy", "PreferDualStack".into()),
+        // Use whichever families the cluster has.
+        Some(IpFamily::Other(_)) | None => return set("ipFamilyPolicy", "PreferDualStack".into()),
     };
-    say("ipFamilyPolicy", policy.into());
-    say("ipFamilies", families);
+    set("ipFamilyPolicy", policy.into());
+    set("ipFamilies", families);
 }
 
-/// What is for load balancers alone; admission has seen to it that the type is theirs.
-fn load_balancer(settings: &ServiceSettings, say: &mut impl FnMut(&str, Value)) {
+/// Sets the LoadBalancer-only fields. Admission has checked that the Service has that type.
+fn load_balancer(settings: &ServiceSettings, set: &mut impl FnMut(&str, Value)) {
     if let Some(class) = settings.load_balancer_class.as_deref() {
-        say("loadBalancerClass", class.into());
+        set("loadBalancerClass", class.into());
     }
     if let Some(allocates) = settings.allocate_load_balancer_node_ports {
-        say("allocateLoadBalancerNodePorts", allocates.into());
+        set("allocateLoadBalancerNodePorts", allocates.into());
     }
     if let Some(address) = settings.load_balancer_ip.as_deref() {
-        say("loadBalancerIP", address.into());
+        set("loadBalancerIP", address.into());
     }
     if !settings.load_balancer_source_ranges.is_empty() {
         let ranges: Vec<&str> = settings.load_balancer_source_ranges.iter().map(|range| &**range).collect();
-        say("loadBalancerSourceRanges", json!(ranges));
+        set("loadBalancerSourceRanges", json!(ranges));
     }
 }

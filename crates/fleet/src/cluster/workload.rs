@@ -5,68 +5,68 @@ use portcullis_api::envoy_proxy::provider::ProviderType;
 use portcullis_api::envoy_proxy::provider::pods::{ContainerSettings, PodSettings};
 use serde_json::{Map, Value, json};
 
-use super::manifest::{Making, Resource, Wishes};
-use super::{Fleet, Supply, metadata, pods};
+use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
+use super::{Fleet, PodInputs, metadata, pods};
 
-/// Adds it.
-pub(super) fn make(fleet: &Fleet, supply: &Supply, making: &mut Making) {
+/// Adds the workload.
+pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) {
     let (resource, _) = fleet.workload();
     let mut spec = Map::new();
     spec.insert("selector".to_owned(), json!({"matchLabels": metadata::selector(fleet)}));
-    spec.insert("template".to_owned(), pods::template(fleet, supply, making));
-    let wishes = match resource {
+    spec.insert("template".to_owned(), pods::template(fleet, inputs, builder));
+    let overrides = match resource {
         Resource::DaemonSet => daemon_set(fleet, &mut spec),
         _ => deployment(fleet, &mut spec),
     };
-    making.add(fleet, resource, &wishes, json!({"spec": spec}));
+    builder.add(fleet, resource, &overrides, json!({"spec": spec}));
 }
 
-fn daemon_set<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> Wishes<'a> {
+fn daemon_set<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
     let settings = fleet.kubernetes().and_then(|settings| settings.daemon_set.as_ref());
     if let Some(strategy) = settings.and_then(|settings| settings.strategy.as_ref()) {
         spec.insert("updateStrategy".to_owned(), strategy.as_json().clone());
     }
-    Wishes {
+    ObjectOverrides {
         field: "envoyDaemonSet",
         name: settings.and_then(|settings| settings.name.as_deref()),
         patch: settings.and_then(|settings| settings.patch.as_ref()),
-        ..Wishes::default()
+        ..ObjectOverrides::default()
     }
 }
 
-fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> Wishes<'a> {
+fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOverrides<'a> {
     let settings = fleet.kubernetes();
     let is_scaled = settings.is_some_and(|settings| settings.scaling.is_some());
     let deployment = settings.and_then(|settings| settings.deployment.as_ref());
-    // Without a wish it is left to whoever scales: one pod at first.
+    // If unset, `replicas` is left to whatever scales the Deployment. It starts at one.
     if let Some(replicas) = deployment.and_then(|deployment| deployment.replicas).filter(|_| !is_scaled) {
         spec.insert("replicas".to_owned(), replicas.into());
     }
     let strategy = deployment.and_then(|deployment| deployment.strategy.as_ref());
     let strategy = strategy.map_or_else(rolling, |strategy| strategy.as_json().clone());
     spec.insert("strategy".to_owned(), strategy);
-    Wishes {
+    ObjectOverrides {
         field: "envoyDeployment",
         name: deployment.and_then(|deployment| deployment.name.as_deref()),
         patch: deployment.and_then(|deployment| deployment.patch.as_ref()),
-        ..Wishes::default()
+        ..ObjectOverrides::default()
     }
 }
 
-/// No pod goes before another one is ready in its place.
+/// A pod is removed only once its replacement is ready.
 fn rolling() -> Value {
     json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}})
 }
 
 impl Fleet {
-    /// What an EnvoyProxy says about a cluster, if it says that the proxies run in one.
+    /// The EnvoyProxy's `provider.kubernetes`, if the provider type is Kubernetes.
     pub(super) fn kubernetes(&self) -> Option<&KubernetesProvider> {
         let provider = self.settings.as_ref()?.provider.as_ref()?;
         let in_cluster = provider.provider_type == ProviderType::Kubernetes;
         provider.kubernetes.as_ref().filter(|_| in_cluster)
     }
 
-    /// The kind and name of what makes its pods.
+    /// The kind and name of the workload.
     #[must_use]
     pub fn workload(&self) -> (Resource, String) {
         let settings = self.kubernetes();
@@ -79,7 +79,7 @@ impl Fleet {
         (resource, name.map_or_else(|| self.name(), str::to_owned))
     }
 
-    /// What the settings say about its pods.
+    /// The user's pod settings.
     pub(super) fn pod_settings(&self) -> Option<&PodSettings> {
         let settings = self.kubernetes()?;
         match &settings.daemon_set {
@@ -88,7 +88,7 @@ impl Fleet {
         }
     }
 
-    /// What the settings say about the container of the proxy.
+    /// The user's settings for the proxy container.
     pub(super) fn container_settings(&self) -> Option<&ContainerSettings> {
         let settings = self.kubernetes()?;
         match &settings.daemon_set {

@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
-use super::Patience;
+use super::ShutdownTimeouts;
 use super::error::HostError;
 use crate::limits;
 
@@ -35,28 +35,28 @@ impl Admin {
         &self.socket
     }
 
-    /// Asks for something, such as `/config_dump` or `/stats?filter=…`.
+    /// Sends a GET request, such as `/config_dump` or `/stats?filter=…`.
     ///
     /// # Errors
-    /// When there is no answer.
+    /// If there is no response.
     pub async fn get(&self, path: &str) -> Result<(StatusCode, Bytes), HostError> {
-        self.ask(Method::GET, path).await
+        self.request(Method::GET, path).await
     }
 
-    /// Has something done, such as `/healthcheck/fail`.
+    /// Sends a POST request, such as `/healthcheck/fail`.
     ///
     /// # Errors
-    /// When there is no answer.
+    /// If there is no response.
     pub async fn post(&self, path: &str) -> Result<(StatusCode, Bytes), HostError> {
-        self.ask(Method::POST, path).await
+        self.request(Method::POST, path).await
     }
 
-    async fn ask(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), HostError> {
-        let asked = match timeout(limits::ADMIN, self.exchange(method, path)).await {
-            Ok(asked) => asked,
+    async fn request(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), HostError> {
+        let result = match timeout(limits::ADMIN_TIMEOUT, self.exchange(method, path)).await {
+            Ok(result) => result,
             Err(late) => Err(late.into()),
         };
-        asked.map_err(|cause| HostError::Admin { path: path.to_owned(), cause })
+        result.map_err(|cause| HostError::Admin { path: path.to_owned(), cause })
     }
 
     async fn exchange(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), BoxError> {
@@ -64,49 +64,49 @@ impl Admin {
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         let request = Request::builder().method(method).uri(path).header("host", "envoy");
         let request = request.body(Empty::<Bytes>::new())?;
-        let answer = async {
-            let answer = sender.send_request(request).await?;
-            let status = answer.status();
-            let body = Limited::new(answer.into_body(), limits::ADMIN_ANSWER).collect().await?;
+        let response = async {
+            let response = sender.send_request(request).await?;
+            let status = response.status();
+            let body = Limited::new(response.into_body(), limits::MAX_ADMIN_RESPONSE_BYTES).collect().await?;
             Ok::<_, BoxError>((status, body.to_bytes()))
         };
-        tokio::pin!(answer);
+        tokio::pin!(response);
         tokio::select! {
-            answer = &mut answer => answer,
+            response = &mut response => response,
             ended = connection => {
                 ended?;
-                answer.await // the last that the connection brought may be the answer
+                response.await // the response may have arrived just before the connection closed
             }
         }
     }
 
-    /// Lets Envoy finish: it tells health checks and clients that it goes. Ends when it has no connection of clients any
-    /// more, or when its time is over, or when it does not answer.
-    pub async fn drain(&self, patience: Patience) {
+    /// Fails Envoy's health checks and drains its listeners. Returns once it has no downstream connections, the
+    /// timeout expires, or it stops responding.
+    pub async fn drain(&self, timeouts: ShutdownTimeouts) {
         let wait = async {
             for step in ["/healthcheck/fail", "/drain_listeners?graceful"] {
                 if let Err(error) = self.post(step).await {
-                    tracing::warn!(%error, "Envoy does not drain");
+                    tracing::warn!(%error, "cannot drain Envoy");
                     return;
                 }
             }
-            sleep(patience.at_least).await;
+            sleep(timeouts.at_least).await;
             while self.connections().await.is_ok_and(|connections| connections > 0) {
-                sleep(limits::POLL).await;
+                sleep(limits::POLL_INTERVAL).await;
             }
         };
-        if timeout(patience.at_most, wait).await.is_err() {
+        if timeout(timeouts.at_most, wait).await.is_err() {
             let connections = self.connections().await.unwrap_or_default();
-            tracing::warn!(connections, "Envoy has not finished in time; its connections are closed");
+            tracing::warn!(connections, "Envoy did not drain in time; closing its connections");
         }
     }
 
-    /// Whether Envoy has its first configuration and serves.
+    /// Whether Envoy has its first configuration and is serving.
     pub(crate) async fn is_ready(&self) -> bool {
         matches!(self.get("/ready").await, Ok((StatusCode::OK, _)))
     }
 
-    /// How many connections of clients it has.
+    /// The number of active downstream connections.
     pub(crate) async fn connections(&self) -> Result<u64, HostError> {
         let (_, body) = self.get("/stats?filter=^listener%5C..*downstream_cx_active$").await?;
         let text = String::from_utf8_lossy(&body);

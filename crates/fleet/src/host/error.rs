@@ -1,34 +1,34 @@
-//! Why an Envoy cannot be had.
+//! Errors in running a local Envoy.
 
 use std::io;
 use std::path::PathBuf;
 
-use super::version::{OLDEST, Version};
+use super::version::{MIN_VERSION, Version};
 
-/// Why an Envoy cannot be had, or does not answer.
+/// Why a local Envoy cannot be started or does not respond.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// The program could not be run.
     #[error("cannot run {}: {cause}", program.display())]
     Run {
-        /// Which.
+        /// The program.
         program: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         cause: io::Error,
     },
-    /// What it says of its version is not what Envoy says.
-    #[error("{} is no Envoy: to --version it says `{answer}`", program.display())]
+    /// Its `--version` output is not Envoy's.
+    #[error("{} is not Envoy: --version printed `{answer}`", program.display())]
     NoEnvoy {
-        /// Which.
+        /// The program.
         program: PathBuf,
-        /// Its answer.
+        /// Its output.
         answer: String,
     },
-    /// It lacks what the resources use.
-    #[error("{} is Envoy {found}, and {OLDEST} or later is needed", program.display())]
+    /// It lacks features that the generated resources use.
+    #[error("{} is Envoy {found}, and {MIN_VERSION} or later is needed", program.display())]
     TooOld {
-        /// Which.
+        /// The program.
         program: PathBuf,
         /// Its version.
         found: Version,
@@ -36,24 +36,24 @@ pub enum HostError {
     /// A file that it needs could not be written.
     #[error("{}: {cause}", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         cause: io::Error,
     },
-    /// It ended by itself.
-    #[error("Envoy ended: {reason}")]
+    /// It exited unexpectedly.
+    #[error("Envoy exited: {reason}")]
     Died {
-        /// How, and the last that it said.
+        /// Its exit status and last error messages.
         reason: String,
     },
-    /// Its admin endpoint does not answer.
-    #[error("Envoy's admin endpoint does not answer {path}: {cause}")]
+    /// Its admin endpoint did not respond.
+    #[error("Envoy's admin endpoint did not respond to {path}: {cause}")]
     Admin {
-        /// What it was asked.
+        /// The request path.
         path: String,
-        /// Why.
+        /// The cause.
         #[source]
         cause: Box<dyn std::error::Error + Send + Sync>,
     },

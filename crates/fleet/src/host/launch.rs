@@ -1,4 +1,4 @@
-//! A program that does not outlive the process that started it.
+//! Runs a program so that it does not outlive its parent process.
 
 use std::ffi::OsStr;
 use std::io;
@@ -7,13 +7,14 @@ use std::process::Command;
 
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
-/// Becomes another program, which gets SIGTERM when the thread that started this process ends. `parent` is the process
-/// that started it: if that is gone already, nothing is run. Returns only if the program cannot be run.
+/// Replaces this process with `program`, which gets SIGTERM when the thread that spawned this process exits.
+/// `parent` is the expected parent process ID: if the parent is already gone, nothing is run. Returns only on
+/// failure.
 ///
-/// The signal has to be asked for by the process that is to get it; so a program starts Envoy by starting itself
-/// ([`super::Options::launcher`]), and calls this.
+/// A process can request this signal only for itself. So Portcullis starts Envoy by running its own binary
+/// ([`super::Options::launcher`]), which calls this.
 #[must_use]
-pub fn exec_tied<A: AsRef<OsStr>>(
+pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     parent: u32,
     program: &OsStr,
     arguments: impl IntoIterator<Item = A>,
@@ -21,9 +22,9 @@ pub fn exec_tied<A: AsRef<OsStr>>(
     if let Err(error) = set_parent_process_death_signal(Some(Signal::TERM)) {
         return error.into();
     }
-    let starter = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
-    if starter != Some(parent) {
-        return io::Error::other("the process that started this has ended");
+    let actual_parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
+    if actual_parent != Some(parent) {
+        return io::Error::other("the parent process has exited");
     }
     Command::new(program).args(arguments).exec()
 }

@@ -1,4 +1,4 @@
-//! What Envoy logs, among what we log.
+//! Forwards Envoy's log into ours.
 
 use std::collections::VecDeque;
 
@@ -6,13 +6,13 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 
 use crate::limits;
 
-/// How Envoy writes a log line: level, component, message.
+/// Envoy's log format: level, component, message.
 pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 
-/// Where its events appear in ours.
+/// The `tracing` target of the forwarded events.
 const TARGET: &str = "envoy";
 
-/// Passes on every line until the end; returns the last of those that tell of something wrong.
+/// Forwards every line until the stream ends. Returns the last few error messages.
 pub(crate) async fn relay(stream: impl AsyncRead + Unpin) -> Vec<String> {
     let mut last = VecDeque::new();
     let mut lines = BufReader::new(stream).split(b'\n');
@@ -22,7 +22,7 @@ pub(crate) async fn relay(stream: impl AsyncRead + Unpin) -> Vec<String> {
         emit(level, component, message);
         if matches!(level, "error" | "critical" | "") && !message.is_empty() {
             last.push_back(message.to_owned());
-            if last.len() > limits::LAST_WORDS {
+            if last.len() > limits::LAST_ERROR_LINES {
                 last.pop_front();
             }
         }
@@ -30,7 +30,8 @@ pub(crate) async fn relay(stream: impl AsyncRead + Unpin) -> Vec<String> {
     last.into()
 }
 
-/// A line that is not of the format is part of a message of several lines, or was written before Envoy read its options.
+/// A line that does not match the format continues a multi-line message, or was written before Envoy parsed its
+/// options.
 fn parts(line: &str) -> (&str, &str, &str) {
     let mut parts = line.splitn(3, '\t');
     match (parts.next(), parts.next(), parts.next()) {
@@ -59,16 +60,15 @@ fn emit_detail(level: &str, component: &str, message: &str) {
 mod tests {
     use super::*;
 
-    /// Only what tells of something wrong is kept, and of that the last.
     #[tokio::test]
     async fn the_last_errors_are_kept() {
         let mut text = "info\tmain\tstarting\n".to_owned();
-        for n in 0..=limits::LAST_WORDS {
+        for n in 0..=limits::LAST_ERROR_LINES {
             text += &format!("critical\tmain\terror {n}\twith a tab\n");
         }
         text += "warning\tconfig\tnothing\n";
         let last = relay(text.as_bytes()).await;
-        assert_eq!(last.len(), limits::LAST_WORDS);
+        assert_eq!(last.len(), limits::LAST_ERROR_LINES);
         assert_eq!(last.first().map(String::as_str), Some("error 1\twith a tab"));
     }
 }

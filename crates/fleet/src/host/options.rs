@@ -1,4 +1,4 @@
-//! How an Envoy is started.
+//! The options of a local Envoy.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -8,57 +8,59 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::bootstrap::{Bootstrap, Discovery, Metrics, WITHOUT_SEARCH, move_to};
+use crate::bootstrap::{Bootstrap, Discovery, IGNORE_UNKNOWN_FIELDS, Metrics, set_listener_address};
 
-/// The folder that stands for an Envoy's own where its bootstrap is written for people.
-const USUAL_FOLDER: &str = "/run/portcullis";
-/// The socket that stands for that of discovery there.
-const USUAL_DISCOVERY: &str = "/run/portcullis/discovery.sock";
+/// The placeholder for Envoy's directory in the canonical bootstrap.
+const PLACEHOLDER_DIRECTORY: &str = "/run/portcullis";
+/// The placeholder for the xDS socket.
+const PLACEHOLDER_XDS_SOCKET: &str = "/run/portcullis/discovery.sock";
 
-/// The address that stands for that of metrics and health.
-const USUAL_OBSERVED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
+/// The placeholder for the metrics and health address.
+const PLACEHOLDER_METRICS_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
 
-/// Connections of clients that an Envoy takes at a time unless told otherwise: as many as the native data plane.
+/// Envoy's default limit on downstream connections, the same as the native proxy's.
 pub const MAX_CONNECTIONS: u64 = 50_000;
 
-/// How an Envoy is started.
+/// The options of a local Envoy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// `node.id`: this Envoy.
+    /// `node.id`, which identifies this Envoy.
     pub node: String,
-    /// `node.cluster`: the Envoys that serve alike.
+    /// `node.cluster`, shared by all Envoys with the same configuration.
     pub cluster: String,
-    /// Where it takes its resources from.
+    /// The xDS server.
     pub discovery: Discovery,
-    /// Worker threads. `None`: one for each hardware thread.
+    /// The number of worker threads. Defaults to one per hardware thread.
     pub concurrency: Option<NonZeroU32>,
-    /// How long a listener that goes or changes lets connections finish, in whole seconds.
+    /// How long a removed or changed listener drains its connections. Rounded down to seconds.
     pub drain_time: Duration,
     /// Envoy's log level: `trace`, `debug`, `info`, `warning`, `error`, `critical` or `off`.
     pub log_level: String,
-    /// Log levels of its components, such as `upstream:debug,connection:trace`; empty for none.
+    /// Per-component log levels, such as `upstream:debug,connection:trace`. May be empty.
     pub component_log_level: String,
-    /// Connections of clients that it takes at a time, over all listeners.
+    /// The maximum number of downstream connections, across all listeners.
     pub max_connections: u64,
-    /// Where anybody may ask for metrics and health (`/metrics`, `/readyz`, `/livez`), and for nothing else that the admin
-    /// endpoint has. None: nowhere.
+    /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
+    /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
     pub observed_at: Option<SocketAddr>,
-    /// Which metrics it keeps, and how it tells them.
+    /// Which metrics are kept, and how they are exported.
     pub metrics: Metrics,
-    /// Runtime keys beside [`runtime`](crate::bootstrap::runtime), and in the place of equal ones.
+    /// Runtime keys that extend or override [`runtime`](crate::bootstrap::runtime).
     pub runtime: Map<String, Value>,
-    /// What was made of [`Options::usual_bootstrap`], if anything; its sockets, and its address of metrics
-    /// and health, stand for those of this Envoy.
+    /// The user's modified version of [`Options::canonical_bootstrap`], if any. Its placeholder sockets and metrics
+    /// address are replaced with this Envoy's.
     pub changed_bootstrap: Option<Value>,
-    /// More arguments, after all others.
+    /// Additional arguments, appended last.
     pub extra_args: Vec<String>,
-    /// A program with arguments that runs the program and the arguments that follow, in its own place: one that ties it to
-    /// this process ([`exec_tied`](super::exec_tied)). Empty: Envoy is started directly, and outlives a killed starter.
+    /// A command that execs the program and arguments appended to it, and ties Envoy to this process
+    /// ([`exec_with_parent_death_signal`](super::exec_with_parent_death_signal)). If empty, Envoy is started
+    /// directly and survives when this process is killed.
     pub launcher: Vec<OsString>,
 }
 
 impl Options {
-    /// Envoy's defaults, but for connections: as many as the native data plane takes. `discovery` is a Unix socket.
+    /// Envoy's defaults, except that the connection limit is the native proxy's. `discovery` is the xDS server's
+    /// Unix socket.
     #[must_use]
     pub fn new(
         node: impl Into<String>,
@@ -83,7 +85,7 @@ impl Options {
         }
     }
 
-    /// What it is started with.
+    /// The bootstrap for these options.
     #[must_use]
     pub fn bootstrap(&self, paths: &Paths) -> Bootstrap {
         Bootstrap {
@@ -97,22 +99,24 @@ impl Options {
         }
     }
 
-    /// The same whatever the folder and the address of metrics: for those who may change it.
+    /// The bootstrap with fixed placeholders for the paths and the metrics address. Users' overrides apply to this.
     #[must_use]
-    pub fn usual_bootstrap(&self) -> Value {
-        let discovery = Discovery::Socket(USUAL_DISCOVERY.into());
-        let observed_at = Some(USUAL_OBSERVED);
-        Options { discovery, observed_at, ..self.clone() }.bootstrap(&Paths::new(USUAL_FOLDER)).json()
+    pub fn canonical_bootstrap(&self) -> Value {
+        let discovery = Discovery::Socket(PLACEHOLDER_XDS_SOCKET.into());
+        let observed_at = Some(PLACEHOLDER_METRICS_ADDRESS);
+        Options { discovery, observed_at, ..self.clone() }
+            .bootstrap(&Paths::new(PLACEHOLDER_DIRECTORY))
+            .json()
     }
 
-    /// What Envoy is given to read.
-    pub(crate) fn written_bootstrap(&self, paths: &Paths) -> Value {
+    /// The final bootstrap that Envoy reads.
+    pub(crate) fn final_bootstrap(&self, paths: &Paths) -> Value {
         let Some(mut changed) = self.changed_bootstrap.clone() else { return self.bootstrap(paths).json() };
-        move_to(&mut changed, self.observed_at);
-        let usual = Paths::new(USUAL_FOLDER).admin();
-        put(&mut changed, &usual.to_string_lossy(), &paths.admin().to_string_lossy());
+        set_listener_address(&mut changed, self.observed_at);
+        let placeholder = Paths::new(PLACEHOLDER_DIRECTORY).admin();
+        replace_strings(&mut changed, &placeholder.to_string_lossy(), &paths.admin().to_string_lossy());
         if let Discovery::Socket(socket) = &self.discovery {
-            put(&mut changed, USUAL_DISCOVERY, &socket.to_string_lossy());
+            replace_strings(&mut changed, PLACEHOLDER_XDS_SOCKET, &socket.to_string_lossy());
         }
         changed
     }
@@ -130,32 +134,33 @@ impl Options {
         if let Some(concurrency) = self.concurrency {
             add("--concurrency", concurrency.to_string());
         }
-        // No successor takes its sockets: a second Envoy on this host must not look for the shared memory of this one.
+        // No process takes over its sockets, and a second Envoy on this host must not look for this one's shared
+        // memory.
         arguments.push("--disable-hot-restart".into());
-        arguments.push(WITHOUT_SEARCH.into());
+        arguments.push(IGNORE_UNKNOWN_FIELDS.into());
         arguments.extend(self.extra_args.iter().map(OsString::from));
         arguments
     }
 }
 
-/// Puts a text in the place of each that is another one.
-fn put(json: &mut Value, from: &str, to: &str) {
+/// Replaces every string that equals `from` with `to`.
+fn replace_strings(json: &mut Value, from: &str, to: &str) {
     match json {
         Value::String(text) if text == from => to.clone_into(text),
-        Value::Array(items) => items.iter_mut().for_each(|item| put(item, from, to)),
-        Value::Object(fields) => fields.values_mut().for_each(|field| put(field, from, to)),
+        Value::Array(items) => items.iter_mut().for_each(|item| replace_strings(item, from, to)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| replace_strings(field, from, to)),
         _ => {}
     }
 }
 
-/// The files of an Envoy, in a folder of its own.
+/// The paths of an Envoy's files, in its own directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Paths {
     folder: PathBuf,
 }
 
 impl Paths {
-    /// The files in this folder.
+    /// The files in this directory.
     #[must_use]
     pub fn new(folder: impl Into<PathBuf>) -> Paths {
         Paths { folder: folder.into() }
@@ -173,7 +178,7 @@ impl Paths {
         self.folder.join("admin.sock")
     }
 
-    /// The folder.
+    /// The directory.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder

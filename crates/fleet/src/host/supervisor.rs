@@ -1,4 +1,4 @@
-//! Keeps an Envoy running, and ends it.
+//! Starts, restarts and stops an Envoy process.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -18,32 +18,32 @@ use tokio::time::{sleep, timeout};
 use super::admin::Admin;
 use super::error::HostError;
 use super::options::{Options, Paths};
-use super::{Patience, State, logs};
+use super::{ShutdownTimeouts, State, logs};
 use crate::limits;
 
 pub(crate) struct Supervisor {
     program: PathBuf,
     options: Options,
     paths: Paths,
-    /// Goes with the supervisor.
+    /// Deleted when the supervisor is dropped.
     _folder: TempDir,
     state: watch::Sender<State>,
 }
 
-/// A process, and who reads what it says.
+/// A process and the task that forwards its log.
 struct Process {
     child: Child,
     log: JoinHandle<Vec<String>>,
 }
 
-/// Why a process is no longer waited for.
-enum Ended {
-    ByItself(String),
-    Asked(Option<Patience>),
+/// Why the supervisor stopped waiting for a process.
+enum WaitOutcome {
+    Exited(String),
+    ShutdownRequested(Option<ShutdownTimeouts>),
 }
 
 impl Supervisor {
-    /// Writes the bootstrap into a folder that nobody else can read.
+    /// Writes the bootstrap into a private directory.
     pub(crate) fn new(
         program: &Path,
         options: Options,
@@ -57,7 +57,7 @@ impl Supervisor {
         let folder = folder.prefix("portcullis-envoy-").permissions(Permissions::from_mode(0o700)).tempdir();
         let folder = folder.map_err(file(&std::env::temp_dir()))?;
         let paths = Paths::new(folder.path());
-        let text = format!("{:#}\n", options.written_bootstrap(&paths));
+        let text = format!("{:#}\n", options.final_bootstrap(&paths));
         fs::write(paths.bootstrap(), text).map_err(file(&paths.bootstrap()))?;
         Ok(Supervisor { program: program.to_owned(), options, paths, _folder: folder, state })
     }
@@ -66,24 +66,24 @@ impl Supervisor {
         Admin::new(self.paths.admin())
     }
 
-    /// Until it is asked to drain, or nobody can ask any more.
-    pub(crate) async fn run(self, mut drain: oneshot::Receiver<Patience>) {
-        let mut pauses = pauses();
+    /// Runs until a drain is requested or the `Envoy` handle is dropped.
+    pub(crate) async fn run(self, mut drain: oneshot::Receiver<ShutdownTimeouts>) {
+        let mut backoff = backoff();
         loop {
             self.state.send_replace(State::Starting);
             let started = Instant::now();
             let reason = match self.spawn() {
                 Err(error) => error.to_string(),
                 Ok(mut process) => match self.watch(&mut process, &mut drain).await {
-                    Ended::Asked(patience) => return self.end(process, patience).await,
-                    Ended::ByItself(reason) => reason,
+                    WaitOutcome::ShutdownRequested(timeouts) => return self.stop(process, timeouts).await,
+                    WaitOutcome::Exited(reason) => reason,
                 },
             };
-            if started.elapsed() >= limits::STEADY {
-                pauses = self::pauses();
+            if started.elapsed() >= limits::BACKOFF_RESET_AFTER {
+                backoff = self::backoff();
             }
-            let pause = pauses.next().unwrap_or(limits::RESTART.1);
-            tracing::error!(reason, ?pause, "Envoy ended by itself; it is started again after a pause");
+            let pause = backoff.next().unwrap_or(limits::RESTART_BACKOFF.1);
+            tracing::error!(reason, ?pause, "Envoy exited unexpectedly; restarting it after a backoff");
             self.state.send_replace(State::Died { reason });
             tokio::select! {
                 _ = &mut drain => break,
@@ -95,11 +95,11 @@ impl Supervisor {
 
     fn spawn(&self) -> Result<Process, HostError> {
         let arguments = self.options.arguments(&self.paths);
-        let mut words = self.options.launcher.iter().map(AsRef::as_ref).chain([self.program.as_os_str()]);
-        let first: &OsStr = words.next().unwrap_or(self.program.as_os_str());
+        let mut parts = self.options.launcher.iter().map(AsRef::as_ref).chain([self.program.as_os_str()]);
+        let first: &OsStr = parts.next().unwrap_or(self.program.as_os_str());
         let mut command = Command::new(first);
-        command.args(words).args(arguments);
-        // Access logs may go to our standard output; its own log goes to standard error.
+        command.args(parts).args(arguments);
+        // Access logs may go to our standard output. Envoy's own log goes to standard error.
         command.stdin(Stdio::null()).stdout(Stdio::inherit()).stderr(Stdio::piped()).kill_on_drop(true);
         let run = |cause| HostError::Run { program: PathBuf::from(first), cause };
         let mut child = command.spawn().map_err(run)?;
@@ -113,39 +113,43 @@ impl Supervisor {
         Ok(Process { child, log })
     }
 
-    /// Says when the process is ready, and waits for its end or for the wish to end it.
-    async fn watch(&self, process: &mut Process, drain: &mut oneshot::Receiver<Patience>) -> Ended {
+    /// Reports when the process is ready, and waits until it exits or a shutdown is requested.
+    async fn watch(
+        &self,
+        process: &mut Process,
+        drain: &mut oneshot::Receiver<ShutdownTimeouts>,
+    ) -> WaitOutcome {
         let admin = self.admin();
         let ready = async {
             while !admin.is_ready().await {
-                sleep(limits::POLL).await;
+                sleep(limits::POLL_INTERVAL).await;
             }
             self.state.send_replace(State::Ready);
             std::future::pending::<()>().await;
         };
         let status = tokio::select! {
             status = process.child.wait() => status,
-            patience = drain => return Ended::Asked(patience.ok()),
-            () = ready => return Ended::Asked(None),
+            timeouts = drain => return WaitOutcome::ShutdownRequested(timeouts.ok()),
+            () = ready => return WaitOutcome::ShutdownRequested(None),
         };
         let how = status.map_or_else(|error| error.to_string(), |status: ExitStatus| status.to_string());
-        let last = timeout(limits::TERMINATION, &mut process.log).await;
-        let words = last.ok().and_then(Result::ok).unwrap_or_default();
-        Ended::ByItself([how].into_iter().chain(words).collect::<Vec<_>>().join("; "))
+        let last = timeout(limits::TERMINATION_TIMEOUT, &mut process.log).await;
+        let parts = last.ok().and_then(Result::ok).unwrap_or_default();
+        WaitOutcome::Exited([how].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
     }
 
-    /// Without patience the process is killed.
-    async fn end(&self, mut process: Process, patience: Option<Patience>) {
-        if let Some(patience) = patience {
+    /// Drains and stops the process. Without timeouts, it is killed immediately.
+    async fn stop(&self, mut process: Process, timeouts: Option<ShutdownTimeouts>) {
+        if let Some(timeouts) = timeouts {
             self.state.send_replace(State::Draining);
             let admin = self.admin();
             tokio::select! {
-                () = admin.drain(patience) => terminate(&mut process.child).await,
+                () = admin.drain(timeouts) => terminate(&mut process.child).await,
                 _ = process.child.wait() => {}
             }
         }
         if let Err(error) = process.child.kill().await {
-            tracing::warn!(%error, "cannot end Envoy");
+            tracing::warn!(%error, "cannot kill Envoy");
         }
         self.state.send_replace(State::Ended);
     }
@@ -155,11 +159,11 @@ async fn terminate(child: &mut Child) {
     let pid = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     if let Some(pid) = pid {
         let _ = kill_process(pid, Signal::TERM);
-        let _ = timeout(limits::TERMINATION, child.wait()).await;
+        let _ = timeout(limits::TERMINATION_TIMEOUT, child.wait()).await;
     }
 }
 
-fn pauses() -> ExponentialBackoff {
-    let (first, longest): (Duration, Duration) = limits::RESTART;
+fn backoff() -> ExponentialBackoff {
+    let (first, longest): (Duration, Duration) = limits::RESTART_BACKOFF;
     ExponentialBuilder::default().with_min_delay(first).with_max_delay(longest).without_max_times().build()
 }

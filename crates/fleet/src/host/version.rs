@@ -1,4 +1,4 @@
-//! Which Envoys will do.
+//! Checks Envoy's version.
 
 use std::fmt;
 use std::path::Path;
@@ -8,17 +8,17 @@ use tokio::process::Command;
 
 use super::error::HostError;
 
-/// The oldest Envoy that has everything the resources use.
-pub const OLDEST: Version = Version { major: 1, minor: 40, patch: 0 };
+/// The oldest Envoy that supports everything the generated resources use.
+pub const MIN_VERSION: Version = Version { major: 1, minor: 40, patch: 0 };
 
 /// A version of Envoy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// 1, so far.
+    /// The major version, so far always 1.
     pub major: u16,
-    /// A release of every quarter.
+    /// The minor version, released quarterly.
     pub minor: u16,
-    /// Fixes.
+    /// The patch version.
     pub patch: u16,
 }
 
@@ -28,25 +28,26 @@ impl fmt::Display for Version {
     }
 }
 
-/// Asks an Envoy for its version.
+/// Runs `envoy --version`.
 ///
 /// # Errors
-/// When it cannot be run, is no Envoy, or is older than [`OLDEST`].
+/// If the program cannot be run, is not Envoy, or is older than [`MIN_VERSION`].
 pub async fn version(program: &Path) -> Result<Version, HostError> {
-    let asked = Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output().await;
-    let answer = asked.map_err(|cause| HostError::Run { program: program.to_owned(), cause })?;
+    let result =
+        Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output().await;
+    let answer = result.map_err(|cause| HostError::Run { program: program.to_owned(), cause })?;
     let answer = String::from_utf8_lossy(&answer.stdout);
     let Some(found) = parse(&answer) else {
         let answer = answer.trim().chars().take(200).collect();
         return Err(HostError::NoEnvoy { program: program.to_owned(), answer });
     };
-    match found < OLDEST {
+    match found < MIN_VERSION {
         true => Err(HostError::TooOld { program: program.to_owned(), found }),
         false => Ok(found),
     }
 }
 
-/// Reads `…/envoy  version: COMMIT/1.40.0/Clean/RELEASE/BoringSSL`; a development build says `1.40.0-dev`.
+/// Parses `…/envoy  version: COMMIT/1.40.0/Clean/RELEASE/BoringSSL`. A development build has `1.40.0-dev`.
 fn parse(answer: &str) -> Option<Version> {
     let (_, version) = answer.split_once(" version: ")?;
     let [_commit, number, _state, _kind, _tls] =
@@ -61,9 +62,8 @@ fn parse(answer: &str) -> Option<Version> {
 mod tests {
     use super::*;
 
-    /// What releases and development builds say; other programs say something else.
     #[test]
-    fn versions_are_read() {
+    fn parses_release_and_development_versions_and_rejects_other_programs() {
         let read = |answer| parse(answer).map(|version| version.to_string());
         let release = "\n/usr/bin/envoy  version: 9e5580933739775e/1.40.0/Clean/RELEASE/BoringSSL\n\n";
         assert_eq!(read(release).as_deref(), Some("1.40.0"));

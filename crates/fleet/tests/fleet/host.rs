@@ -1,4 +1,4 @@
-//! A real Envoy, started, ended and killed. What it serves the tests of the discovery server show.
+//! Starts, drains and kills a real Envoy. The xDS server's tests cover what it serves.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -13,9 +13,9 @@ use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
 use envoy_types::pb::envoy::config::listener::v3::{Filter, FilterChain, Listener};
 use envoy_types::pb::envoy::extensions::filters::network::echo::v3::Echo;
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_fleet::authority::Authority;
-use portcullis_fleet::bootstrap::{Bootstrap, Certified, Discovery, Metrics};
-use portcullis_fleet::host::{Envoy, HostError, Options, Paths, Patience, State};
+use portcullis_fleet::bootstrap::{Bootstrap, Discovery, Metrics, RemoteDiscovery};
+use portcullis_fleet::ca::CertificateAuthority;
+use portcullis_fleet::host::{Envoy, HostError, Options, Paths, ShutdownTimeouts, State};
 use portcullis_xds::{Audience, Resource, ResourceType, Server, Snapshot};
 use prost::{Message, Name};
 use tempfile::TempDir;
@@ -23,10 +23,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixListener};
 use tokio::time::timeout;
 
-/// Longer than anything takes that works.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Longer than any successful step takes.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A discovery server with one listener that gives back what it is sent.
+/// An xDS server with one echo listener.
 struct Rig {
     port: u16,
     options: Options,
@@ -66,7 +66,7 @@ fn echo(port: u16) -> Snapshot {
     snapshot
 }
 
-async fn converse(stream: &mut TcpStream) -> std::io::Result<[u8; 2]> {
+async fn round_trip(stream: &mut TcpStream) -> std::io::Result<[u8; 2]> {
     stream.write_all(b"hi").await?;
     let mut answer = [0; 2];
     stream.read_exact(&mut answer).await?;
@@ -88,20 +88,22 @@ fn envoy_accepts_the_bootstrap() {
     assert!(validated.status.success(), "{}", String::from_utf8_lossy(&validated.stderr));
 }
 
-/// So it is with the bootstrap of an Envoy whose controller is elsewhere, which takes its certificate from files.
+/// A pod's bootstrap has a remote controller and loads its certificate from files.
 #[test]
 fn envoy_accepts_the_bootstrap_of_a_pod() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let issued =
-        Authority::new(SystemTime::now()).unwrap().for_fleet("edge/web", None, SystemTime::now()).unwrap();
+    let issued = CertificateAuthority::new(SystemTime::now())
+        .unwrap()
+        .for_fleet("edge/web", None, SystemTime::now())
+        .unwrap();
     for (file, text) in
         [("tls.crt", &issued.chain), ("tls.key", &issued.key), ("ca.crt", &issued.authorities)]
     {
         fs::write(folder.path().join(file), text).unwrap();
     }
     for host in ["portcullis.portcullis.svc", "192.0.2.1"] {
-        let certified = Certified {
+        let certified = RemoteDiscovery {
             host: host.to_owned(),
             port: 18_000,
             certificates: folder.path().to_owned(),
@@ -129,92 +131,89 @@ fn envoy_accepts_the_bootstrap_of_a_pod() {
     }
 }
 
-/// It is ready when it serves; without a controller it never is.
+/// Without a controller it never becomes ready.
 #[tokio::test]
-async fn ready_is_when_it_serves() {
+async fn is_ready_once_it_serves() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let rig = rig();
     let nowhere = Options::new("test", "tests", "/nowhere/discovery.sock");
     let waiting = Envoy::start(&program, nowhere).await.unwrap();
     let envoy = Envoy::start(&program, rig.options).await.unwrap();
     assert_eq!(envoy.version().to_string(), portcullis_envoy::VERSION);
-    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
-    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+    assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
     assert_eq!(*waiting.state().borrow(), State::Starting);
 }
 
-/// Its files are in a folder that others cannot open, and go with it.
 #[tokio::test]
-async fn its_files_are_its_own() {
+async fn its_directory_is_private_and_deleted_on_shutdown() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let rig = rig();
     let envoy = Envoy::start(&program, rig.options).await.unwrap();
-    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let folder = envoy.admin().socket().parent().unwrap().to_owned();
     assert_eq!(fs::metadata(&folder).unwrap().permissions().mode() & 0o777, 0o700);
-    envoy.drain(Patience { at_least: Duration::ZERO, at_most: Duration::ZERO }).await;
+    envoy.drain(ShutdownTimeouts { at_least: Duration::ZERO, at_most: Duration::ZERO }).await;
     assert!(!folder.exists());
 }
 
-/// An Envoy that is killed is started again, and serves.
 #[tokio::test]
-async fn who_dies_is_started_again() {
+async fn is_restarted_after_it_exits() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let rig = rig();
     let envoy = Envoy::start(&program, rig.options).await.unwrap();
-    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let mut state = envoy.state();
-    let _ = envoy.admin().post("/quitquitquit").await; // it may be gone before it has answered
-    let died = timeout(PATIENCE, state.wait_for(|state| matches!(state, State::Died { .. }))).await.unwrap();
+    let _ = envoy.admin().post("/quitquitquit").await; // it may exit before responding
+    let died = timeout(TIMEOUT, state.wait_for(|state| matches!(state, State::Died { .. }))).await.unwrap();
     assert!(matches!(&*died.unwrap(), State::Died { reason } if reason.contains("exit status: 0")));
-    timeout(PATIENCE, state.wait_for(|state| *state == State::Ready)).await.unwrap().unwrap();
+    timeout(TIMEOUT, state.wait_for(|state| *state == State::Ready)).await.unwrap().unwrap();
     let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
-    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+    assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
 }
 
-/// Arguments that it does not take are its last words.
+/// Here the error is an unknown argument.
 #[tokio::test]
-async fn its_last_words_are_told() {
+async fn its_last_errors_are_reported() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let mut rig = rig();
     rig.options.extra_args.push("--no-such-option".to_owned());
     let envoy = Envoy::start(&program, rig.options).await.unwrap();
-    let error = timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap_err().to_string();
-    assert!(error.starts_with("Envoy ended: exit status: 1; "), "{error}");
+    let error = timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap_err().to_string();
+    assert!(error.starts_with("Envoy exited: exit status: 1; "), "{error}");
     assert!(error.contains("--no-such-option"), "{error}");
 }
 
-/// A drained Envoy lets a connection finish, and ends when it has.
+/// A draining Envoy lets a connection finish, and then exits.
 #[tokio::test]
 async fn draining_lets_connections_finish() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let rig = rig();
     let envoy = Envoy::start(&program, rig.options).await.unwrap();
-    timeout(PATIENCE, envoy.ready()).await.unwrap().unwrap();
+    timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let mut state = envoy.state();
     let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
-    converse(&mut client).await.unwrap();
-    let patience = Patience { at_least: Duration::from_millis(200), at_most: PATIENCE };
-    let draining = tokio::spawn(envoy.drain(patience));
-    timeout(PATIENCE, state.wait_for(|state| *state == State::Draining)).await.unwrap().unwrap();
-    tokio::time::sleep(patience.at_least * 2).await;
-    assert_eq!(converse(&mut client).await.unwrap(), *b"hi");
+    round_trip(&mut client).await.unwrap();
+    let timeouts = ShutdownTimeouts { at_least: Duration::from_millis(200), at_most: TIMEOUT };
+    let draining = tokio::spawn(envoy.drain(timeouts));
+    timeout(TIMEOUT, state.wait_for(|state| *state == State::Draining)).await.unwrap().unwrap();
+    tokio::time::sleep(timeouts.at_least * 2).await;
+    assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
     assert!(!draining.is_finished());
     drop(client);
     let closed = Instant::now();
     draining.await.unwrap();
-    assert!(closed.elapsed() < PATIENCE / 2, "it ended {:?} after its last connection", closed.elapsed());
+    assert!(closed.elapsed() < TIMEOUT / 2, "it ended {:?} after its last connection", closed.elapsed());
     assert_eq!(*state.borrow(), State::Ended);
 }
 
-/// What is no Envoy, or an old one, is named.
 #[tokio::test]
-async fn other_programs_are_refused() {
+async fn other_programs_and_old_versions_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let old = folder.path().join("envoy");
-    let says = "#!/bin/sh\necho 'envoy  version: abc/1.37.4/Clean/RELEASE/BoringSSL'\n";
-    fs::write(&old, says).unwrap();
+    let script = "#!/bin/sh\necho 'envoy  version: abc/1.37.4/Clean/RELEASE/BoringSSL'\n";
+    fs::write(&old, script).unwrap();
     fs::set_permissions(&old, fs::Permissions::from_mode(0o700)).unwrap();
     let start = async |program: PathBuf| {
         let started = Envoy::start(&program, Options::new("test", "tests", "/nowhere")).await;

@@ -8,8 +8,8 @@
     reason = "a test fails by panicking"
 )]
 
-mod accepted;
-mod certified;
+mod bootstraps;
 mod host;
+mod mtls;
 mod objects;
 mod tied;

@@ -1,7 +1,7 @@
 //! From an EnvoyProxy and a Gateway to the objects of its fleet: the cases of `tests/objects/*.yaml`.
 //!
-//! A case gives the `spec` of an EnvoyProxy and what else is known of the fleet, and expects its objects, as far as
-//! it names their fields; a list is expected whole, and a field of `null` is not there. Or it expects problems.
+//! A case gives an EnvoyProxy's `spec` and the fleet's other inputs, and expects either errors or objects. Only the
+//! fields that it names are compared. Lists must have the same length, and `null` means that a field is absent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
-use portcullis_fleet::cluster::{Envoy, Fleet, Native, Port, Program, Supply, Transport, objects};
+use portcullis_fleet::cluster::{Envoy, Fleet, Native, PodInputs, Port, Program, Transport, objects};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -33,10 +33,10 @@ struct Case {
     annotations: BTreeMap<String, String>,
     #[serde(default)]
     spec: Option<Value>,
-    /// `Kind/name`, and the fields.
+    /// The expected fields, by `Kind/name`.
     #[serde(default)]
     expect: BTreeMap<String, Value>,
-    /// The objects of which nothing else is said.
+    /// Further objects that must exist, whose fields are not checked.
     #[serde(default)]
     also: BTreeSet<String>,
     #[serde(default)]
@@ -44,7 +44,7 @@ struct Case {
 }
 
 #[test]
-fn fleets_have_the_objects_that_are_asked_for() {
+fn generated_objects_match_the_cases() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/objects");
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
@@ -62,24 +62,24 @@ fn fleets_have_the_objects_that_are_asked_for() {
 }
 
 fn check(case: &Case) {
-    let made = match objects(&fleet(case), &supply(case)) {
-        Ok(made) => made,
+    let actual = match objects(&fleet(case), &supply(case)) {
+        Ok(actual) => actual,
         Err(problems) => {
-            let told: Vec<String> = problems.iter().map(ToString::to_string).collect();
-            assert_eq!(told, case.problems, "{}", case.name);
+            let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();
+            assert_eq!(messages, case.problems, "{}", case.name);
             return;
         }
     };
     assert!(case.problems.is_empty(), "{}: expected {:?}", case.name, case.problems);
-    let made: BTreeMap<String, Value> = made
+    let actual: BTreeMap<String, Value> = actual
         .into_iter()
         .map(|manifest| (format!("{}/{}", manifest.resource.kind(), manifest.name), manifest.body))
         .collect();
-    let names: BTreeSet<&String> = made.keys().collect();
+    let names: BTreeSet<&String> = actual.keys().collect();
     let expected: BTreeSet<&String> = case.expect.keys().chain(&case.also).collect();
     assert_eq!(names, expected, "{}", case.name);
-    for (name, wanted) in &case.expect {
-        differ(&format!("{}: {name}", case.name), &made[name], wanted);
+    for (name, expected_fields) in &case.expect {
+        assert_matches(&format!("{}: {name}", case.name), &actual[name], expected_fields);
     }
 }
 
@@ -108,7 +108,7 @@ fn fleet(case: &Case) -> Fleet {
     }
 }
 
-fn supply(case: &Case) -> Supply {
+fn supply(case: &Case) -> PodInputs {
     let program = match case.native {
         true => Program::Native(Native { image: "portcullis:1".into(), arguments: vec!["proxy".into()] }),
         false => Program::Envoy(Envoy {
@@ -119,10 +119,10 @@ fn supply(case: &Case) -> Supply {
             cluster: "edge/web".into(),
         }),
     };
-    Supply { program, certificates: "web-xds".into() }
+    PodInputs { program, certificates: "web-xds".into() }
 }
 
-/// As an API server would store it: only what admission lets through.
+/// The spec after admission, as an API server would store it.
 fn settings(spec: &Value) -> Arc<EnvoyProxySpec> {
     let object = json!({
         "apiVersion": Kind::EnvoyProxy.api_version(), "kind": "EnvoyProxy",
@@ -135,19 +135,23 @@ fn settings(spec: &Value) -> Arc<EnvoyProxySpec> {
     }
 }
 
-fn differ(place: &str, made: &Value, wanted: &Value) {
-    match (made, wanted) {
-        (Value::Object(made), Value::Object(wanted)) => {
-            for (field, wanted) in wanted {
-                differ(&format!("{place}.{field}"), made.get(field).unwrap_or(&Value::Null), wanted);
+fn assert_matches(place: &str, actual: &Value, expected_fields: &Value) {
+    match (actual, expected_fields) {
+        (Value::Object(actual), Value::Object(expected_fields)) => {
+            for (field, expected_fields) in expected_fields {
+                assert_matches(
+                    &format!("{place}.{field}"),
+                    actual.get(field).unwrap_or(&Value::Null),
+                    expected_fields,
+                );
             }
         }
-        (Value::Array(made), Value::Array(wanted)) => {
-            assert_eq!(made.len(), wanted.len(), "{place}: {made:#?}");
-            for (index, (made, wanted)) in made.iter().zip(wanted).enumerate() {
-                differ(&format!("{place}[{index}]"), made, wanted);
+        (Value::Array(actual), Value::Array(expected_fields)) => {
+            assert_eq!(actual.len(), expected_fields.len(), "{place}: {actual:#?}");
+            for (index, (actual, expected_fields)) in actual.iter().zip(expected_fields).enumerate() {
+                assert_matches(&format!("{place}[{index}]"), actual, expected_fields);
             }
         }
-        (made, wanted) => assert_eq!(made, wanted, "{place}"),
+        (actual, expected_fields) => assert_eq!(actual, expected_fields, "{place}"),
     }
 }

@@ -1,4 +1,4 @@
-//! A program that is tied to its starter ends with it, however that ends.
+//! A program with a parent death signal exits with its parent, however the parent ends.
 
 use std::env;
 use std::io::{BufRead, BufReader, Read};
@@ -7,16 +7,16 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use portcullis_fleet::host::exec_tied;
+use portcullis_fleet::host::exec_with_parent_death_signal;
 
-/// Longer than anything takes that works.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Longer than any successful step takes.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Says which process is to play a part, and who started it.
+/// Marks a helper process, and holds its parent's ID.
 const STARTER: &str = "PORTCULLIS_TEST_STARTER";
 
-/// This program in another part.
-fn part(name: &str) -> Command {
+/// Runs this test binary in a helper role.
+fn helper(name: &str) -> Command {
     let mut command = Command::new(env::current_exe().unwrap());
     command
         .args(["--exact", &format!("tied::{name}"), "--ignored", "--nocapture"])
@@ -24,10 +24,10 @@ fn part(name: &str) -> Command {
     command
 }
 
-/// The starter is killed, and can do nothing about it any more.
+/// The parent is killed, so it cannot clean up itself.
 #[test]
-fn a_tied_program_ends_with_its_starter() {
-    let mut starter = part("starter").stdout(Stdio::piped()).spawn().unwrap();
+fn the_program_exits_when_its_parent_is_killed() {
+    let mut starter = helper("starter").stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(starter.stdout.take().unwrap());
     let mut line = String::new();
     while !line.contains("sleeping") {
@@ -36,31 +36,34 @@ fn a_tied_program_ends_with_its_starter() {
     }
     starter.kill().unwrap();
     starter.wait().unwrap();
-    // Whoever sleeps holds the other end of this.
+    // The sleeping process holds the other end of this pipe.
     let (ended, end) = channel();
     thread::spawn(move || ended.send(output.read_to_end(&mut Vec::new()).is_ok()));
-    assert_eq!(end.recv_timeout(PATIENCE), Ok(true));
+    assert_eq!(end.recv_timeout(TIMEOUT), Ok(true));
 }
 
 #[test]
-#[ignore = "a part of the test above"]
+#[ignore = "a helper process of the test above"]
 fn starter() {
     if env::var_os(STARTER).is_some() {
-        part("tied").status().unwrap();
+        helper("tied").status().unwrap();
     }
 }
 
 #[test]
-#[ignore = "a part of the test above"]
+#[ignore = "a helper process of the test above"]
 fn tied() {
     let Ok(starter) = env::var(STARTER) else { return };
-    let error = exec_tied(starter.parse().unwrap(), "sh".as_ref(), ["-c", "echo sleeping; exec sleep 1000"]);
+    let error = exec_with_parent_death_signal(
+        starter.parse().unwrap(),
+        "sh".as_ref(),
+        ["-c", "echo sleeping; exec sleep 1000"],
+    );
     unreachable!("{error}");
 }
 
-/// Whose starter has gone before does not start.
 #[test]
-fn an_orphan_does_not_start() {
-    let error = exec_tied(id(), "true".as_ref(), [""; 0]);
-    assert_eq!(error.to_string(), "the process that started this has ended");
+fn the_program_does_not_start_if_its_parent_is_gone() {
+    let error = exec_with_parent_death_signal(id(), "true".as_ref(), [""; 0]);
+    assert_eq!(error.to_string(), "the parent process has exited");
 }

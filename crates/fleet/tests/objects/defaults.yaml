@@ -1,5 +1,5 @@
-# What a fleet is without an EnvoyProxy.
-name: an Envoy may do nothing but serve
+# A fleet's defaults, without an EnvoyProxy.
+name: an Envoy runs with least privilege
 labels: {team: edge}
 annotations: {example.com/note: "1"}
 ports: ["80", "443", "53/UDP"]
@@ -108,7 +108,7 @@ expect:
                 - {name: portcullis-program, mountPath: /opt/portcullis, readOnly: true}
                 - {name: portcullis-run, mountPath: /run/portcullis}
 ---
-name: our own data plane needs no bootstrap and drains itself
+name: the native proxy needs no bootstrap and drains itself
 native: true
 also: [ServiceAccount/web-portcullis, Service/web-portcullis]
 expect:
@@ -128,7 +128,7 @@ expect:
               resources: {requests: {cpu: 100m, memory: 128Mi}}
               volumeMounts: [{mountPath: /etc/portcullis/xds}, {mountPath: /var/lib/portcullis}]
 ---
-name: a class that merges its Gateways owns what serves them
+name: a class that merges its Gateways owns their fleet
 merged: true
 also: [ConfigMap/gateways-portcullis, ServiceAccount/gateways-portcullis, Deployment/gateways-portcullis]
 expect:
@@ -143,14 +143,14 @@ name: a Gateway without listeners has no Service, which would need a port
 ports: []
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Deployment/web-portcullis]
 ---
-name: no listener's port is taken for health
+name: the health port avoids listener ports
 ports: ["19001", "19002/UDP"]
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Service/web-portcullis]
 expect:
   Deployment/web-portcullis:
     spec: {template: {spec: {containers: [{readinessProbe: {httpGet: {port: 19003}}}]}}}
 ---
-name: long names are cut and hashed, in labels as well
+name: long names are truncated and hashed, in labels as well
 gateway: a23456789b23456789c23456789d23456789e23456789f23456789
 also:
   - ConfigMap/a23456789b23456789c23456789d23456789e23456789f23456789-602f2a31

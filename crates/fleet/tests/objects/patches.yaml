@@ -64,13 +64,13 @@ also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Service/web-port
 expect:
   Deployment/web-portcullis: {spec: {template: {spec: {initContainers: null, containers: [{name: mine, command: null}]}}}}
 ---
-name: a patch may be a text that holds JSON
+name: a patch may be a string that contains JSON
 spec: {provider: {type: Kubernetes, kubernetes: {envoyService: {patch: {value: '{"spec":{"sessionAffinity":"ClientIP"}}'}}}}}
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Deployment/web-portcullis]
 expect:
   Service/web-portcullis: {spec: {sessionAffinity: ClientIP, type: LoadBalancer}}
 ---
-name: what an object is known by cannot be changed
+name: identifying fields cannot be patched
 spec:
   provider:
     type: Kubernetes
@@ -79,11 +79,11 @@ spec:
       envoyDeployment: {patch: {value: {spec: {template: {metadata: {labels: {portcullis.dev/fleet: mine}}}}}}}
       envoyHpa: {maxReplicas: 2, patch: {value: {metadata: {name: other}}}}
 problems:
-  - "spec.provider.kubernetes.envoyService.patch.value: spec.selector cannot be changed: the object is known by it"
-  - "spec.provider.kubernetes.envoyDeployment.patch.value: label portcullis.dev/fleet cannot be changed: the object is known by it"
-  - "spec.provider.kubernetes.envoyHpa.patch.value: metadata.name cannot be changed: the object is known by it"
+  - "spec.provider.kubernetes.envoyService.patch.value: spec.selector cannot be changed: it identifies the object"
+  - "spec.provider.kubernetes.envoyDeployment.patch.value: label portcullis.dev/fleet cannot be changed: it identifies the object"
+  - "spec.provider.kubernetes.envoyHpa.patch.value: metadata.name cannot be changed: it identifies the object"
 ---
-name: what cannot be applied is told by field
+name: invalid patches are reported by field
 spec:
   provider:
     type: Kubernetes
@@ -95,10 +95,10 @@ spec:
 problems:
   - "spec.provider.kubernetes.envoyService.patch.type: \"JSONPatch\" is neither StrategicMerge nor JSONMerge"
   - "spec.provider.kubernetes.envoyDeployment.patch.value: an entry of containers has no name"
-  - "spec.provider.kubernetes.envoyHpa.patch.value: what comes of it is no HorizontalPodAutoscaler: invalid type: string \"many\", expected i32"
+  - "spec.provider.kubernetes.envoyHpa.patch.value: the patched object is not a valid HorizontalPodAutoscaler: invalid type: string \"many\", expected i32"
   - "spec.provider.kubernetes.envoyPDB.patch.value: the directive $setElementOrder/x is not supported"
 ---
-name: a text that is no JSON is none
+name: a string that is not JSON is rejected
 spec: {provider: {type: Kubernetes, kubernetes: {envoyService: {patch: {value: "spec: {}"}}}}}
 problems:
   - "spec.provider.kubernetes.envoyService.patch.value: the string is not valid JSON: expected value at line 1 column 1"

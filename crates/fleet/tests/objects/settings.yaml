@@ -1,5 +1,5 @@
 # Every field of an EnvoyProxy that is about the fleet.
-name: what a Service is
+name: Service settings
 spec:
   provider:
     type: Kubernetes
@@ -29,14 +29,14 @@ expect:
       ipFamilyPolicy: RequireDualStack
       ipFamilies: [IPv4, IPv6]
 ---
-name: an address of the cluster has no policy for traffic from outside
+name: a ClusterIP Service has no externalTrafficPolicy
 spec: {ipFamily: IPv6, provider: {type: Kubernetes, kubernetes: {envoyService: {type: ClusterIP}}}}
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Deployment/web-portcullis]
 expect:
   Service/web-portcullis:
     spec: {type: ClusterIP, externalTrafficPolicy: null, ipFamilyPolicy: SingleStack, ipFamilies: [IPv6]}
 ---
-name: ports of nodes are chosen by a patch, by port and transport
+name: a patch sets node ports, matched by port and protocol
 ports: ["80", "53", "53/UDP"]
 spec:
   ipFamily: IPv4
@@ -58,7 +58,7 @@ expect:
         - {name: udp-53, port: 53, protocol: UDP, nodePort: 30053}
         - {name: tcp-80, port: 80, nodePort: 30080, targetPort: 80}
 ---
-name: what a Deployment is
+name: Deployment settings
 spec:
   concurrency: 4
   extraArgs: [--disable-extensions, envoy.filters.http.lua]
@@ -159,7 +159,7 @@ expect:
                 - {mountPath: /run/portcullis}
                 - {mountPath: /certs, name: certs}
 ---
-name: a DaemonSet has no number of pods
+name: a DaemonSet has no replicas
 spec:
   provider:
     type: Kubernetes
@@ -200,7 +200,7 @@ expect:
     apiVersion: policy/v1
     spec: {minAvailable: 1, maxUnavailable: null, selector: {matchLabels: {portcullis.dev/fleet: gateway.web}}}
 ---
-name: metrics that are named take the place of the default, and a percentage is one
+name: configured metrics replace the default, and a percentage is kept
 spec:
   provider:
     type: Kubernetes
@@ -213,14 +213,14 @@ expect:
     spec: {maxReplicas: 4, minReplicas: null, metrics: [{resource: {name: memory}}]}
   PodDisruptionBudget/web-portcullis: {spec: {maxUnavailable: 25%, unhealthyPodEvictionPolicy: AlwaysAllow}}
 ---
-name: an image is taken as it is written
+name: a configured image is used as is
 spec: {provider: {type: Kubernetes, kubernetes: {envoyDeployment: {container: {image: "example.com/envoy@sha256:0000000000000000000000000000000000000000000000000000000000000000"}}}}}
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Service/web-portcullis]
 expect:
   Deployment/web-portcullis:
     spec: {template: {spec: {containers: [{image: "example.com/envoy@sha256:0000000000000000000000000000000000000000000000000000000000000000"}]}}}
 ---
-name: a drain is never longer than it may be
+name: the minimum drain time is capped by the timeout
 native: true
 spec: {concurrency: 2, shutdown: {drainTimeout: 4s}, logging: {level: {default: critical, upstream: debug}}}
 also: [ServiceAccount/web-portcullis, Service/web-portcullis]
@@ -228,7 +228,7 @@ expect:
   Deployment/web-portcullis:
     spec: {template: {spec: {terminationGracePeriodSeconds: 34, containers: [{args: [proxy, --drain-delay, 4s, --drain-timeout, 0s, --workers, "2", --log, error]}]}}}
 ---
-name: what is said for proxies beside the controller is nothing to a cluster
+name: provider.kubernetes is ignored for the Host provider
 spec: {provider: {type: Host, kubernetes: {envoyDeployment: {replicas: 7}}}}
 also: [ConfigMap/web-portcullis, ServiceAccount/web-portcullis, Service/web-portcullis]
 expect:

@@ -4,22 +4,22 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use portcullis_fleet::authority::Authority;
-use portcullis_fleet::bootstrap::{Bootstrap, Certified, Discovery, MetricSink, Metrics};
+use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
+use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_fleet::host::Options;
 use serde_json::{Map, json};
 
-/// A controller by its address and by a name, with certificates that are there: Envoy reads them.
+/// A controller by IP address and by hostname. The certificate files are real, because Envoy reads them.
 fn controllers(folder: &Path) -> [Discovery; 2] {
     let now = SystemTime::now();
-    let issued = Authority::new(now).unwrap().for_fleet("edge/web", None, now).unwrap();
+    let issued = CertificateAuthority::new(now).unwrap().for_fleet("edge/web", None, now).unwrap();
     let files = [("tls.crt", &issued.chain), ("tls.key", &issued.key), ("ca.crt", &issued.authorities)];
     for (file, text) in files {
         fs::write(folder.join(file), text).unwrap();
     }
     ["127.0.0.1", "portcullis.portcullis.svc"].map(|host| {
         let (certificates, files) = (folder.to_owned(), folder.to_owned());
-        let certified = Certified { host: host.to_owned(), port: 18_000, certificates, files };
+        let certified = RemoteDiscovery { host: host.to_owned(), port: 18_000, certificates, files };
         for (file, json) in certified.files() {
             fs::write(folder.join(file), json.to_string()).unwrap();
         }
@@ -34,7 +34,7 @@ fn envoy_accepts_every_bootstrap() {
     let [by_address, by_name] = controllers(folder.path());
     let nodes = [Some(("one".to_owned(), "edge/web".to_owned())), None];
     let observed = [None, Some("127.0.0.1:9975".parse().unwrap()), Some("[::]:9975".parse().unwrap())];
-    let mut bootstraps = vec![Options::new("local", "local", "").usual_bootstrap()];
+    let mut bootstraps = vec![Options::new("local", "local", "").canonical_bootstrap()];
     for discovery in [Discovery::Socket(folder.path().join("discovery.sock")), by_address, by_name] {
         for observed_at in observed {
             let node = nodes[usize::from(observed_at.is_none())].clone();
@@ -49,13 +49,13 @@ fn envoy_accepts_every_bootstrap() {
         }
     }
     for bootstrap in bootstraps {
-        let arguments_say_it = bootstrap.get("node").is_none();
-        let bootstrap = if arguments_say_it { named(bootstrap) } else { bootstrap };
+        let has_no_node = bootstrap.get("node").is_none();
+        let bootstrap = if has_no_node { named(bootstrap) } else { bootstrap };
         assert_eq!(portcullis_envoy::refusal(&envoy, &bootstrap).unwrap(), None, "{bootstrap:#}");
     }
 }
 
-/// Where metrics are sent: a cluster whose endpoints come by discovery.
+/// A metric sink whose endpoints come from EDS.
 fn sink() -> MetricSink {
     let http2 = json!({
         "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",

@@ -1,11 +1,11 @@
-//! A real Envoy whose controller is elsewhere: both show certificates, and it follows the files that hold them.
+//! A real Envoy connects to a remote controller over mTLS, with its certificates in files.
 
 use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_fleet::authority::{Authority, Issued};
-use portcullis_fleet::bootstrap::{Certified, Discovery};
+use portcullis_fleet::bootstrap::{Discovery, RemoteDiscovery};
+use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::host::{Envoy, Options};
 use portcullis_fleet::identity;
 use portcullis_xds::{Audience, Authoriser, Event, Peer, Server};
@@ -17,10 +17,10 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Longer than anything takes that works.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Longer than any successful step takes.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-fn server(own: &Issued) -> Arc<ServerConfig> {
+fn server(own: &IssuedCertificate) -> Arc<ServerConfig> {
     let certificates =
         |pem: &str| CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>().unwrap();
     let mut roots = RootCertStore::empty();
@@ -33,19 +33,21 @@ fn server(own: &Issued) -> Arc<ServerConfig> {
     Arc::new(config)
 }
 
-/// What an authority issues is enough for both ends.
+/// The CA's certificates are all that both ends need.
 #[tokio::test]
-async fn an_envoy_elsewhere_is_known_by_its_certificate() {
+async fn a_remote_envoy_is_identified_by_its_certificate() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let now = SystemTime::now();
-    let authority = Authority::new(now).unwrap();
+    let authority = CertificateAuthority::new(now).unwrap();
     let (discovery, mut events) = Server::new();
     discovery.publish(Audience::Cluster("edge/web".into()), Arc::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let (_change, tls) = watch::channel(server(&authority.for_controller(None, now).unwrap()));
     let authoriser: Authoriser = Arc::new(|peer, node| match peer {
-        Peer::Certified(chain) => chain.first().is_some_and(|leaf| identity::speaks_for(leaf, &node.cluster)),
+        Peer::Certified(chain) => {
+            chain.first().is_some_and(|leaf| identity::belongs_to_fleet(leaf, &node.cluster))
+        }
         Peer::Local => false,
     });
     tokio::spawn(async move { discovery.serve_tls(listener, tls, authoriser).await });
@@ -57,7 +59,7 @@ async fn an_envoy_elsewhere_is_known_by_its_certificate() {
     {
         fs::write(folder.path().join(file), text).unwrap();
     }
-    let certified = Certified {
+    let certified = RemoteDiscovery {
         host: "127.0.0.1".to_owned(),
         port,
         certificates: folder.path().to_owned(),
@@ -70,6 +72,6 @@ async fn an_envoy_elsewhere_is_known_by_its_certificate() {
     options.discovery = Discovery::Certified(certified);
     options.concurrency = std::num::NonZeroU32::new(1);
     let _envoy = Envoy::start(&program, options).await.unwrap();
-    let event = timeout(PATIENCE, events.recv()).await.unwrap().unwrap();
+    let event = timeout(TIMEOUT, events.recv()).await.unwrap().unwrap();
     assert!(matches!(&event, Event::Connected { node } if *node.id == *"one"), "{event:?}");
 }

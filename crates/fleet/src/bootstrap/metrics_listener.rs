@@ -1,4 +1,5 @@
-//! Metrics and health of an Envoy for anybody: the rest of its admin endpoint can end it, and shows its certificates.
+//! A listener that exposes only Envoy's metrics and health. The rest of the admin endpoint can stop Envoy and dump
+//! its certificates.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -7,50 +8,52 @@ use serde_json::{Value, json};
 
 use super::{Bootstrap, Metrics};
 
-/// The cluster that is Envoy's own admin endpoint.
+/// The cluster for Envoy's own admin endpoint.
 const ADMIN: &str = "portcullis_admin";
 
-/// The listener at which anybody may ask.
-const OBSERVED: &str = "portcullis_observed";
+/// The name of the metrics and health listener.
+const LISTENER: &str = "portcullis_observed";
 
-/// Where metrics are asked for.
+/// The path of the metrics.
 const METRICS: &str = "/metrics";
 
-/// What can be asked for, and what of the admin endpoint answers. The paths are those of the native data plane.
+/// Each exposed path and the admin path behind it. The exposed paths match those of the native proxy.
 const PATHS: [(&str, &str); 2] = [(METRICS, "/stats/prometheus"), ("/readyz", "/ready")];
 
-/// The static resources of a bootstrap with this cluster.
+/// The bootstrap's static resources, including the xDS cluster.
 pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
     match bootstrap.observed_at {
         None => json!({ "clusters": [discovery] }),
         Some(address) => json!({
             "clusters": [discovery, admin(&bootstrap.admin)],
             "listeners": [{
-                "name": OBSERVED,
-                "address": at(address),
-                // Health is asked for while there are more connections than may be.
+                "name": LISTENER,
+                "address": socket_address(address),
+                // Health probes must succeed even at the connection limit.
                 "ignore_global_conn_limit": true,
-                "filter_chains": [{ "filters": [manager(&bootstrap.metrics)] }],
+                "filter_chains": [{ "filters": [connection_manager(&bootstrap.metrics)] }],
             }],
         }),
     }
 }
 
-fn at(address: SocketAddr) -> Value {
+fn socket_address(address: SocketAddr) -> Value {
     json!({ "socket_address": { "address": address.ip().to_string(), "port_value": address.port() } })
 }
 
-/// Has anybody ask at another address, or nowhere, where a bootstrap still lets them ask.
-pub(crate) fn move_to(bootstrap: &mut Value, address: Option<SocketAddr>) {
+/// Changes the listener's address, or removes the listener if `address` is `None`. Does nothing if the bootstrap
+/// lacks it.
+pub(crate) fn set_listener_address(bootstrap: &mut Value, address: Option<SocketAddr>) {
     let listeners = bootstrap.pointer_mut("/static_resources/listeners").and_then(Value::as_array_mut);
     let Some(listeners) = listeners else { return };
-    let is_observed = |listener: &Value| listener.get("name").and_then(Value::as_str) == Some(OBSERVED);
+    let is_metrics_listener =
+        |listener: &Value| listener.get("name").and_then(Value::as_str) == Some(LISTENER);
     match address {
-        None => listeners.retain(|listener| !is_observed(listener)),
+        None => listeners.retain(|listener| !is_metrics_listener(listener)),
         Some(address) => {
-            for listener in listeners.iter_mut().filter(|listener| is_observed(listener)) {
+            for listener in listeners.iter_mut().filter(|listener| is_metrics_listener(listener)) {
                 if let Some(fields) = listener.as_object_mut() {
-                    fields.insert("address".to_owned(), at(address));
+                    fields.insert("address".to_owned(), socket_address(address));
                 }
             }
         }
@@ -71,16 +74,16 @@ fn admin(socket: &Path) -> Value {
     })
 }
 
-fn manager(metrics: &Metrics) -> Value {
-    let told = PATHS.into_iter().filter(|(asked, _)| !metrics.hidden || *asked != METRICS);
-    let passed_on = told.map(|(asked, answers)| {
+fn connection_manager(metrics: &Metrics) -> Value {
+    let exposed = PATHS.into_iter().filter(|(path, _)| !metrics.hidden || *path != METRICS);
+    let proxied = exposed.map(|(path, admin_path)| {
         json!({
-            "match": { "path": asked },
-            "route": { "cluster": ADMIN, "prefix_rewrite": answers },
+            "match": { "path": path },
+            "route": { "cluster": ADMIN, "prefix_rewrite": admin_path },
         })
     });
-    let lives = json!({ "match": { "path": "/livez" }, "direct_response": { "status": 200 } });
-    let routes: Vec<Value> = passed_on.chain([lives]).collect();
+    let liveness = json!({ "match": { "path": "/livez" }, "direct_response": { "status": 200 } });
+    let routes: Vec<Value> = proxied.chain([liveness]).collect();
     let router = json!({
         "name": "envoy.filters.http.router",
         "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" },

@@ -1,29 +1,29 @@
-//! What pods need before they start: a ServiceAccount and an Envoy's bootstrap.
+//! The objects that pods depend on: a ServiceAccount, and a ConfigMap with Envoy's bootstrap.
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::manifest::{Making, Resource, Wishes};
+use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
 use super::program::{BOOTSTRAP, Program};
-use super::{Fleet, Supply};
+use super::{Fleet, PodInputs};
 
 /// Adds both.
-pub(super) fn make(fleet: &Fleet, supply: &Supply, making: &mut Making) {
+pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) {
     let account = fleet.kubernetes().and_then(|settings| settings.service_account.as_ref());
-    let wishes = Wishes {
+    let overrides = ObjectOverrides {
         field: "envoyServiceAccount",
         name: account.and_then(|account| account.name.as_deref()),
-        ..Wishes::default()
+        ..ObjectOverrides::default()
     };
-    // Proxies ask the API server nothing: there is no token to steal.
+    // Proxies never call the API server, so they get no token that could be stolen.
     let fields = json!({"automountServiceAccountToken": false});
-    making.add(fleet, Resource::ServiceAccount, &wishes, fields);
-    if let Program::Envoy(envoy) = &supply.program {
+    builder.add(fleet, Resource::ServiceAccount, &overrides, fields);
+    if let Program::Envoy(envoy) = &inputs.program {
         let files = envoy.files.iter().map(|(name, text)| (*name, text.as_str()));
         let data: BTreeMap<&str, &str> = files.chain([(BOOTSTRAP.1, envoy.bootstrap.as_str())]).collect();
         let fields = json!({ "data": data });
-        making.add(fleet, Resource::ConfigMap, &Wishes::default(), fields);
+        builder.add(fleet, Resource::ConfigMap, &ObjectOverrides::default(), fields);
     }
 }
 

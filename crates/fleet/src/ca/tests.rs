@@ -1,0 +1,85 @@
+use std::collections::BTreeMap;
+
+use super::*;
+
+const OVERLAP: Duration = Duration::from_secs(600);
+
+fn day(number: u64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs((20_000 + number) * DAY)
+}
+
+/// The CA after a round trip through a Secret.
+fn round_trip(ca: &CertificateAuthority) -> CertificateAuthority {
+    let data: BTreeMap<String, Vec<u8>> =
+        ca.data().into_iter().map(|(name, text)| (name.to_owned(), text.into_bytes())).collect();
+    CertificateAuthority::read(&data).unwrap()
+}
+
+fn trusted(ca: &CertificateAuthority) -> Vec<String> {
+    certificates(&ca.bundle()).collect()
+}
+
+/// A new key is trusted before it signs, and the old one until it expires. So a peer that is one rotation step
+/// behind never meets a signature that it does not trust.
+#[test]
+fn each_step_trusts_the_signatures_of_its_neighbours() {
+    let first = round_trip(&CertificateAuthority::new(day(0)).unwrap());
+    assert!(first.renewed(day(244), OVERLAP).unwrap().is_none());
+    let announced = round_trip(&first.renewed(day(246), OVERLAP).unwrap().unwrap());
+    assert_eq!(announced.signer.certificate, first.signer.certificate);
+    assert!(announced.renewed(day(246) + OVERLAP - Duration::from_secs(5), OVERLAP).unwrap().is_none());
+    let signing = round_trip(&announced.renewed(day(246) + OVERLAP, OVERLAP).unwrap().unwrap());
+    assert_ne!(signing.signer.certificate, first.signer.certificate);
+    assert!(trusted(&announced).contains(&signing.signer.certificate));
+    assert!(trusted(&signing).contains(&first.signer.certificate));
+    assert!(signing.renewed(day(360), OVERLAP).unwrap().is_none());
+    let alone = round_trip(&signing.renewed(day(366), OVERLAP).unwrap().unwrap());
+    assert_eq!(trusted(&alone), std::slice::from_ref(&signing.signer.certificate));
+}
+
+/// A reused certificate still gets the current trust bundle.
+#[test]
+fn a_certificate_is_reused_while_it_is_good() {
+    let ca = CertificateAuthority::new(day(0)).unwrap();
+    let issued = ca.for_fleet("edge/web", None, day(0)).unwrap();
+    let leaf = CertificateDer::from_pem_slice(issued.chain.as_bytes()).unwrap();
+    assert!(identity_is_only(&leaf, "edge/web"));
+    let again =
+        |ca: &CertificateAuthority, fleet: &str, at| ca.for_fleet(fleet, Some(issued.clone()), at).unwrap();
+    assert!(again(&ca, "edge/web", day(19)) == issued);
+    assert!(again(&ca, "edge/web", day(21)).chain != issued.chain);
+    assert!(again(&ca, "edge/other", day(1)).chain != issued.chain);
+    let announced = ca.renewed(day(246), OVERLAP).unwrap().unwrap();
+    let announced = again(&announced, "edge/web", day(1));
+    assert!(announced.chain == issued.chain && announced.authorities.len() > issued.authorities.len());
+    let other = CertificateAuthority::new(day(1)).unwrap();
+    assert!(again(&other, "edge/web", day(1)).chain != issued.chain);
+    let foreign =
+        IssuedCertificate { key: other.for_fleet("edge/web", None, day(0)).unwrap().key, ..issued.clone() };
+    assert!(ca.for_fleet("edge/web", Some(foreign), day(1)).unwrap().chain != issued.chain);
+}
+
+fn identity_is_only(leaf: &[u8], fleet: &str) -> bool {
+    use crate::identity::{belongs_to_fleet, is_controller};
+    belongs_to_fleet(leaf, fleet)
+        && !belongs_to_fleet(leaf, "edge")
+        && !belongs_to_fleet(leaf, "")
+        && !is_controller(leaf)
+}
+
+/// A controller that finds the Secret deleted keeps trusting the previous CA.
+#[test]
+fn a_lost_ca_stays_trusted() {
+    let (lost, new) =
+        (CertificateAuthority::new(day(0)).unwrap(), CertificateAuthority::new(day(1)).unwrap());
+    let both = round_trip(&new.clone().with_trust_from(&lost));
+    assert_eq!(trusted(&both), [new.signer.certificate, lost.signer.certificate]);
+}
+
+#[test]
+fn an_invalid_ca_secret_is_reported_with_its_cause() {
+    let mut data: BTreeMap<String, Vec<u8>> = BTreeMap::new();
+    assert_eq!(CertificateAuthority::read(&data).err().unwrap().to_string(), "signer.crt is missing");
+    data.insert("signer.crt".to_owned(), b"text".to_vec());
+    assert_eq!(CertificateAuthority::read(&data).err().unwrap().to_string(), "signer.crt cannot be read");
+}
