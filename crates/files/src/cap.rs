@@ -1,4 +1,4 @@
-//! The cap on diagnostics, for those of many files.
+//! Caps the number of diagnostics across many files.
 
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_TOOL_WARNINGS};
 use crate::rules::{HELM_CHART, KUSTOMIZATION};
@@ -6,21 +6,21 @@ use portcullis_api::Diagnostic;
 use portcullis_api::diagnostic::Capped;
 use std::sync::Arc;
 
-/// Keeps [`MAX_DIAGNOSTICS_PER_RULE`] diagnostics of each rule for each file, and [`MAX_TOOL_WARNINGS`] warnings about
-/// kustomizations and about charts in all; counts the others. Takes and gives diagnostics in the order of their positions.
-pub fn capped(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    let (mut all, mut of_tools) = (Vec::new(), Capped::new(MAX_TOOL_WARNINGS));
-    let (mut file, mut of_file) = (None, Capped::new(MAX_DIAGNOSTICS_PER_RULE));
+/// Keeps at most [`MAX_DIAGNOSTICS_PER_RULE`] diagnostics per rule and file, and [`MAX_TOOL_WARNINGS`] warnings
+/// each about kustomizations and charts overall. The rest are counted. Input and output are sorted by position.
+pub fn cap_diagnostics(diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    let (mut all, mut tool_warnings) = (Vec::new(), Capped::new(MAX_TOOL_WARNINGS));
+    let (mut file, mut in_file) = (None, Capped::new(MAX_DIAGNOSTICS_PER_RULE));
     for diagnostic in diagnostics {
-        let its_file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
-        if its_file != file {
-            file = its_file;
-            all.extend(std::mem::replace(&mut of_file, Capped::new(MAX_DIAGNOSTICS_PER_RULE)).into_vec());
+        let diagnostic_file = diagnostic.position.as_ref().map(|position| Arc::clone(&position.file));
+        if diagnostic_file != file {
+            file = diagnostic_file;
+            all.extend(std::mem::replace(&mut in_file, Capped::new(MAX_DIAGNOSTICS_PER_RULE)).into_vec());
         }
-        let is_of_tool = [&KUSTOMIZATION, &HELM_CHART].contains(&diagnostic.rule);
-        if is_of_tool { &mut of_tools } else { &mut of_file }.push(diagnostic);
+        let is_tool_warning = [&KUSTOMIZATION, &HELM_CHART].contains(&diagnostic.rule);
+        if is_tool_warning { &mut tool_warnings } else { &mut in_file }.push(diagnostic);
     }
-    all.extend(of_file.into_vec().into_iter().chain(of_tools.into_vec()));
+    all.extend(in_file.into_vec().into_iter().chain(tool_warnings.into_vec()));
     all.sort_by(|one, other| one.position.cmp(&other.position));
     all
 }

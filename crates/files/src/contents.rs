@@ -1,7 +1,7 @@
-//! From the bytes of a file to the objects in it.
+//! Parses a file's bytes into objects.
 
+mod definition;
 mod explain;
-mod mention;
 mod non_objects;
 mod sops;
 mod templates;
@@ -10,9 +10,9 @@ use crate::kustomize::{Kustomization, in_namespace};
 use crate::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FILE_BYTES, MAX_OBJECT_NODES, MAX_REJECTED_NODES};
 use crate::positions::{Layouts, at};
 use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_REJECTED};
-use crate::yaml::{self, Content, Damaged, Fault, Node, Place, Scalar};
+use crate::yaml::{self, Content, InvalidDocument, Location, Node, ParseError, Scalar};
 use crate::{encoding, invisible};
-pub(crate) use mention::Mention;
+pub(crate) use definition::Definition;
 use portcullis_api::diagnostic::{Capped, grouped};
 use portcullis_api::{Admitted, Diagnostic, FieldPath, Kind, Object, Position, admit};
 use std::path::{Path, PathBuf};
@@ -21,53 +21,61 @@ use std::sync::Arc;
 /// The label that an API server gives every Namespace.
 pub(crate) const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 
-/// What a file says.
+/// The parsed contents of a file.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
-    pub(crate) mentions: Vec<Mention>,
+    pub(crate) definitions: Vec<Definition>,
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// Some document could not be told apart: any object missing here may be the one it was.
-    pub(crate) anonymous: bool,
-    /// The first document that is not a Kubernetes object and no error. It may be all that is left of the file.
+    /// Whether some document could not be identified. It may be any object that is now missing from the file.
+    pub(crate) has_unidentified: bool,
+    /// The first document that is neither a Kubernetes object nor an error. It may be all that is left of a
+    /// truncated file.
     pub(crate) non_object: Option<Position>,
-    /// The patch files that it names as a kustomization, relative to its folder.
+    /// If the file is a kustomization, its patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
 }
 
 /// Why a file cannot be used.
 #[derive(Debug)]
-pub(crate) struct Unusable {
+pub(crate) struct UnusableFile {
     pub(crate) diagnostics: Vec<Diagnostic>,
-    /// The protecting policies in those of its documents that could be read: their targets must not be served open.
-    pub(crate) policies: Vec<Mention>,
+    /// The protecting policies among its readable documents. Their targets must not be served unprotected.
+    pub(crate) policies: Vec<Definition>,
 }
 
-impl From<Diagnostic> for Unusable {
+impl From<Diagnostic> for UnusableFile {
     fn from(diagnostic: Diagnostic) -> Self {
         Self { diagnostics: vec![diagnostic], policies: Vec::new() }
     }
 }
 
-/// Reads a file; an error is all that keeps it from being read, with what is wrong in the rest of it.
-/// `namespace` is for objects that name none, in place of `default`.
-pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8], namespace: Option<&str>) -> Result<Contents, Unusable> {
+/// Parses a file. The error holds everything that makes the file unusable, plus the diagnostics for the rest of it.
+/// `namespace` replaces `default` for objects that name none.
+pub(crate) fn read(
+    file: &Arc<PathBuf>,
+    bytes: &[u8],
+    namespace: Option<&str>,
+) -> Result<Contents, UnusableFile> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
-        return Err(diagnostic(file, Fault::of(&TOO_LARGE, Place::START, message)).into());
+        return Err(diagnostic(file, ParseError::of(&TOO_LARGE, Location::START, message)).into());
     }
-    let text = encoding::decode(bytes).map_err(|fault| diagnostic(file, fault))?;
-    let mut documents = Documents::new(file, namespace);
+    let text = encoding::decode(bytes).map_err(|parse_error| diagnostic(file, parse_error))?;
+    let mut documents = DocumentCollector::new(file, namespace);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
         Err(damaged) => documents.damaged(damaged),
     });
-    let (diagnostics, mut faults) = (documents.diagnostics.into_vec(), documents.faults.into_vec());
+    let (diagnostics, mut parse_errors) =
+        (documents.diagnostics.into_vec(), documents.parse_errors.into_vec());
     let unusable = |diagnostics: Vec<Diagnostic>| {
         let policies =
             documents.policies.into_iter().map(|(policy, node)| policy.unusable(&node, &diagnostics));
-        Unusable { policies: policies.collect(), diagnostics }
+        UnusableFile { policies: policies.collect(), diagnostics }
     };
-    let Some(first) = faults.first_mut() else { return Ok(Contents { diagnostics, ..documents.contents }) };
+    let Some(first) = parse_errors.first_mut() else {
+        return Ok(Contents { diagnostics, ..documents.contents });
+    };
     if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
         let lines = lines_up_to(&text, position.line);
         if let Some(template) = templates::unparsed(file, &text, &lines) {
@@ -75,15 +83,16 @@ pub(crate) fn read(file: &Arc<PathBuf>, bytes: &[u8], namespace: Option<&str>) -
         }
         explain::syntax_error(first, &lines);
     }
-    Err(unusable(diagnostics.into_iter().chain(faults).collect()))
+    Err(unusable(diagnostics.into_iter().chain(parse_errors).collect()))
 }
 
-fn diagnostic(file: &Arc<PathBuf>, fault: Fault) -> Diagnostic {
-    let diagnostic = Diagnostic::new(fault.rule, FieldPath::ROOT, fault.message).at(at(file, fault.place));
-    Diagnostic { hint: fault.hint, ..diagnostic }
+fn diagnostic(file: &Arc<PathBuf>, parse_error: ParseError) -> Diagnostic {
+    let diagnostic = Diagnostic::new(parse_error.rule, FieldPath::ROOT, parse_error.message)
+        .at(at(file, parse_error.location));
+    Diagnostic { hint: parse_error.hint, ..diagnostic }
 }
 
-/// A line and the two before it, with their numbers: a parser may notice an error a little after its cause.
+/// A line and the two before it, with their numbers, since a parser may notice an error slightly after its cause.
 fn lines_up_to(text: &str, last: u32) -> Vec<(u32, &str)> {
     (1..=last).zip(text.lines()).skip_while(|(number, _)| last - number > 2).collect()
 }
@@ -93,28 +102,28 @@ pub(crate) fn mentions_gateway_api(text: &str) -> bool {
     text.contains("gateway.networking.") || text.contains("gateway.envoyproxy.")
 }
 
-/// A folder as an argument of a command in a hint.
+/// Formats a directory as a command argument in a hint.
 pub(crate) fn folder_argument(folder: Option<&Path>) -> std::path::Display<'_> {
     folder.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")).display()
 }
 
-/// Takes the documents of one file.
-struct Documents<'a> {
+/// Collects the documents of one file.
+struct DocumentCollector<'a> {
     file: &'a Arc<PathBuf>,
     namespace: Option<&'a str>,
     contents: Contents,
     layouts: Layouts,
     diagnostics: Capped,
-    /// What keeps the whole file from being used.
-    faults: Capped,
-    /// The policies that can protect, in case the file turns out to be unusable.
-    policies: Vec<(Mention, Node)>,
+    /// Errors that make the whole file unusable.
+    parse_errors: Capped,
+    /// The protecting policies, kept in case the file turns out to be unusable.
+    policies: Vec<(Definition, Node)>,
     rejected_nodes: usize,
-    /// Whether the last document was an object of a kind that is read.
+    /// Whether the previous document was an object of a supported kind.
     follows_object: bool,
 }
 
-impl<'a> Documents<'a> {
+impl<'a> DocumentCollector<'a> {
     fn new(file: &'a Arc<PathBuf>, namespace: Option<&'a str>) -> Self {
         Self {
             file,
@@ -122,20 +131,20 @@ impl<'a> Documents<'a> {
             contents: Contents::default(),
             layouts: Layouts::default(),
             diagnostics: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
-            faults: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            parse_errors: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
             policies: Vec::new(),
             rejected_nodes: 0,
             follows_object: false,
         }
     }
 
-    fn fault(&mut self, fault: Fault) {
-        self.faults.push(diagnostic(self.file, fault));
+    fn parse_error(&mut self, parse_error: ParseError) {
+        self.parse_errors.push(diagnostic(self.file, parse_error));
     }
 
-    /// Takes a document that makes its file unusable. If it is a protecting policy, its targets are kept.
-    fn damaged(&mut self, Damaged { faults, rest }: Damaged) {
-        faults.into_iter().for_each(|fault| self.fault(fault));
+    /// Handles a document that makes its file unusable. If it is a protecting policy, its targets are kept.
+    fn damaged(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
+        parse_errors.into_iter().for_each(|parse_error| self.parse_error(parse_error));
         let Some(node) = rest.filter(|_| self.rejected_nodes <= MAX_REJECTED_NODES) else { return };
         let kind = node.get("kind").and_then(Node::as_str);
         if !Kind::ALL.iter().any(|known| known.can_protect() && Some(known.as_str()) == kind) {
@@ -143,16 +152,16 @@ impl<'a> Documents<'a> {
         }
         let Admitted { key, diagnostics, .. } = admit(in_namespace(node.to_json(), self.namespace));
         let source = self.layouts.source(self.file, &node);
-        self.count_rejected(node.count(), node.place);
+        self.count_rejected(node.count(), node.location);
         self.policies
-            .extend(Mention::rejected(key, &diagnostics, &node, &source).pop().map(|one| (one, node)));
+            .extend(Definition::rejected(key, &diagnostics, &node, &source).pop().map(|one| (one, node)));
     }
 
     fn report(&mut self, diagnostic: Diagnostic, node: &Node) {
-        self.diagnostics.push(diagnostic.at(at(self.file, node.place)));
+        self.diagnostics.push(diagnostic.at(at(self.file, node.location)));
     }
 
-    /// Takes a document: another tool's file, or objects.
+    /// Handles a valid YAML document: either another tool's file, or objects.
     fn document(&mut self, node: &Node) {
         let follows_object = std::mem::take(&mut self.follows_object);
         if let Some(Kustomization { diagnostic, patches }) = Kustomization::of(self.file, node) {
@@ -163,30 +172,30 @@ impl<'a> Documents<'a> {
         } else if non_objects::is_untyped(node) && !non_objects::is_damaged_object(node, follows_object) {
             let message = "not a Kubernetes object: it has neither apiVersion nor kind";
             self.report(Diagnostic::new(&NOT_A_MANIFEST, FieldPath::ROOT, message), node);
-            self.note_non_object(node);
+            self.record_non_object(node);
         } else {
             self.objects(node);
         }
     }
 
-    fn note_non_object(&mut self, node: &Node) {
-        self.contents.non_object.get_or_insert_with(|| at(self.file, node.place));
-        self.contents.anonymous = true;
+    fn record_non_object(&mut self, node: &Node) {
+        self.contents.non_object.get_or_insert_with(|| at(self.file, node.location));
+        self.contents.has_unidentified = true;
     }
 
-    /// Takes an object, or a `List` of them.
+    /// Handles an object, or a `List` of objects.
     fn objects(&mut self, node: &Node) {
         if self.rejected_nodes > MAX_REJECTED_NODES {
             return;
         }
         if let Some((items, kind, version)) = list_items(node) {
-            return items.iter().for_each(|item| self.objects(&of_list(item, kind, version)));
+            return items.iter().for_each(|item| self.objects(&standalone_item(item, kind, version)));
         }
         match &node.content {
             Content::Mapping(_) => self.object(node),
             content => {
                 self.report(not_a_mapping(content), node);
-                self.contents.anonymous = true;
+                self.contents.has_unidentified = true;
             }
         }
     }
@@ -194,45 +203,48 @@ impl<'a> Documents<'a> {
     fn object(&mut self, node: &Node) {
         let nodes = node.count();
         if nodes > MAX_OBJECT_NODES {
-            return self.fault(Fault::object_too_large(node.place));
+            return self.parse_error(ParseError::object_too_large(node.location));
         }
         let source = self.layouts.source(self.file, node);
-        let admitted = judge(self.file, node, self.namespace);
+        let admitted = admit_object(self.file, node, self.namespace);
         self.follows_object = admitted.key.is_some();
         if admitted.key.is_none() && admitted.diagnostics.iter().any(Diagnostic::is_error) {
-            self.contents.anonymous = true;
+            self.contents.has_unidentified = true;
         } else if node.get("metadata").is_none() {
-            self.note_non_object(node); // a file that ends within `kind` names a kind that is not read
+            self.record_non_object(node); // a file truncated inside `kind` names an unsupported kind
         }
-        let mentions = match (admitted.key, admitted.object) {
-            (Some(key), Some(object)) => vec![Mention::admitted(key, completed(object), source.clone())],
-            (key, _) => Mention::rejected(key, &admitted.diagnostics, node, &source),
+        let definitions = match (admitted.key, admitted.object) {
+            (Some(key), Some(object)) => {
+                vec![Definition::admitted(key, with_server_metadata(object), source.clone())]
+            }
+            (key, _) => Definition::rejected(key, &admitted.diagnostics, node, &source),
         };
         self.diagnostics.extend(admitted.diagnostics.into_iter().map(|diagnostic| {
             let position = source.locate(&diagnostic.path);
             explain::with_cause(diagnostic, node).at(position)
         }));
-        if mentions.iter().any(|mention| mention.object.is_none()) {
-            self.count_rejected(nodes, node.place);
+        if definitions.iter().any(|definition| definition.object.is_none()) {
+            self.count_rejected(nodes, node.location);
         }
-        let policy = mentions.last().filter(|mention| mention.key.kind.can_protect());
+        let policy = definitions.last().filter(|definition| definition.key.kind.can_protect());
         self.policies.extend(policy.map(|policy| (policy.clone(), node.clone())));
-        self.contents.mentions.extend(mentions);
+        self.contents.definitions.extend(definitions);
     }
 
-    fn count_rejected(&mut self, nodes: usize, place: Place) {
+    fn count_rejected(&mut self, nodes: usize, location: Location) {
         self.rejected_nodes += nodes;
         if self.rejected_nodes > MAX_REJECTED_NODES {
             let limit = grouped(MAX_REJECTED_NODES);
             let message =
                 format!("the rejected objects up to here have more than {limit} nodes; reading stops");
-            self.fault(Fault::of(&TOO_MANY_REJECTED, place, message));
+            self.parse_error(ParseError::of(&TOO_MANY_REJECTED, location, message));
         }
     }
 }
 
-/// Admits an object, unless its text shows that it is not what its author means; then that is the diagnostic.
-fn judge(file: &Path, node: &Node, namespace: Option<&str>) -> Admitted {
+/// Runs admission. If the text shows a root cause, such as encryption or an unrendered template, that is reported
+/// instead.
+fn admit_object(file: &Path, node: &Node, namespace: Option<&str>) -> Admitted {
     let mut admitted = admit(in_namespace(node.to_json(), namespace));
     let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
     let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
@@ -264,9 +276,9 @@ fn not_a_mapping(content: &Content) -> Diagnostic {
     }
 }
 
-/// The items of an object whose kind ends in `List`, with the kind and version of items that say none.
+/// The items of an object whose kind ends in `List`, with the kind and version for items that omit them.
 fn list_items(node: &Node) -> Option<(&[Node], &str, &str)> {
-    /// More than any kind or `apiVersion` has; both are copied into every item.
+    /// Longer than any real kind or `apiVersion`. Bounded because both are copied into every item.
     const MAX_NAME_BYTES: usize = 320;
     let name = |key| node.get(key)?.as_str().filter(|name| name.len() <= MAX_NAME_BYTES);
     let (kind, version) = (name("kind")?.strip_suffix("List")?, name("apiVersion")?);
@@ -276,24 +288,24 @@ fn list_items(node: &Node) -> Option<(&[Node], &str, &str)> {
     }
 }
 
-/// An item as if it stood alone: API servers leave kind and version out of the items of typed lists.
-fn of_list(item: &Node, kind: &str, version: &str) -> Node {
-    let place = item.place;
+/// A list item as a standalone object. API servers omit the kind and version from the items of typed lists.
+fn standalone_item(item: &Node, kind: &str, version: &str) -> Node {
+    let location = item.location;
     match &item.content {
         Content::Mapping(entries) if !kind.is_empty() && item.get("kind").is_none() => {
             let written = entries.iter().filter(|entry| &*entry.key != "apiVersion").cloned();
             let implied = [("apiVersion", version), ("kind", kind)].map(|(key, text)| {
-                let value = Node { place, content: Content::Scalar(Scalar::text(text)) };
-                yaml::Entry { key: key.into(), place, value }
+                let value = Node { location, content: Content::Scalar(Scalar::text(text)) };
+                yaml::Entry { key: key.into(), location, value }
             });
-            Node { place, content: Content::Mapping(written.chain(implied).collect()) }
+            Node { location, content: Content::Mapping(written.chain(implied).collect()) }
         }
         _ => item.clone(),
     }
 }
 
-/// What an API server adds to an object, and files lack.
-fn completed(mut object: Object) -> Object {
+/// Adds the metadata that an API server would add.
+fn with_server_metadata(mut object: Object) -> Object {
     let is_namespace = object.kind() == Kind::Namespace;
     let metadata = object.metadata_mut();
     metadata.generation = Some(1);

@@ -1,14 +1,14 @@
-//! From the bytes of a file to its text. As for kubectl, that is UTF-8, or UTF-16 with a byte order mark (BOM).
+//! Decodes a file's bytes. Like kubectl, it accepts UTF-8, or UTF-16 with a byte order mark (BOM).
 
 use crate::invisible;
 use crate::rules::{NOT_UTF8, NOT_YAML};
-use crate::yaml::{Fault, Place};
+use crate::yaml::{Location, ParseError};
 use std::borrow::Cow;
 
 const BOM: char = '\u{feff}';
 
-/// The text, without the BOMs that begin it or, where files were concatenated, one of its lines.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Fault> {
+/// The text, without BOMs at the start of the file or, in concatenated files, at the start of a line.
+pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(undecodable("", "the file is UTF-32")),
         [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
@@ -26,13 +26,17 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Fault> {
     match text.char_indices().find(|(_, c)| is_forbidden(*c)) {
         Some((index, c)) => {
             let message = format!("{}, which YAML does not allow", invisible::describe(c));
-            Err(Fault::of(&NOT_YAML, Place::START.after(text.get(..index).unwrap_or_default()), message))
+            Err(ParseError::of(
+                &NOT_YAML,
+                Location::START.after(text.get(..index).unwrap_or_default()),
+                message,
+            ))
         }
         None => Ok(text),
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, Fault> {
+fn utf8(bytes: &[u8]) -> Result<&str, ParseError> {
     std::str::from_utf8(bytes).map_err(|error| {
         let (valid, rest) = bytes.split_at_checked(error.valid_up_to()).unwrap_or_default();
         let message = match rest {
@@ -44,7 +48,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, Fault> {
     })
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Fault> {
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
     let (pairs, odd) = bytes.as_chunks();
     let mut text = String::with_capacity(pairs.len());
     for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
@@ -54,8 +58,8 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Fault> {
     if odd.is_empty() { Ok(text) } else { Err(undecodable(&text, "the file ends within a UTF-16 character")) }
 }
 
-fn undecodable(before: &str, message: &str) -> Fault {
-    Fault::of(&NOT_UTF8, Place::START.after(before), message)
+fn undecodable(before: &str, message: &str) -> ParseError {
+    ParseError::of(&NOT_UTF8, Location::START.after(before), message)
 }
 
 /// Characters that YAML allows only as escapes (YAML 1.1 §5.1).

@@ -1,9 +1,9 @@
-//! Characters that look like a space or like nothing, as they come from web pages, chats and word processors.
+//! Invisible or space-like characters, as pasted from web pages, chats and word processors.
 
-/// What to do about one.
+/// The hint for such a character.
 pub(crate) const HINT: &str = "replace it with an ordinary space, or delete it";
 
-/// The first invisible character of a text, as [`describe`] gives it.
+/// The first invisible character in a text, formatted by [`describe`].
 pub(crate) fn find(text: &str) -> Option<String> {
     text.chars().find(|c| name(*c).is_some()).map(describe)
 }
@@ -13,7 +13,7 @@ pub(crate) fn removed(text: &str) -> String {
     text.chars().filter(|c| name(*c).is_none()).collect()
 }
 
-/// `a no-break space (U+00A0)`.
+/// Names a character, as in `a no-break space (U+00A0)`.
 pub(crate) fn describe(c: char) -> String {
     format!("{} (U+{:04X})", name(c).unwrap_or("a control character"), u32::from(c))
 }

@@ -1,4 +1,4 @@
-//! Kustomizations. They are not built: the files beside them are read as written, and diagnostics say so.
+//! Detects kustomizations. They are not built: the files beside them are read as written, and diagnostics say so.
 
 mod namespaces;
 
@@ -7,22 +7,22 @@ pub(crate) use namespaces::{FolderNamespaces, in_namespace};
 use crate::contents::{folder_argument, mentions_gateway_api};
 use crate::positions::at;
 use crate::rules::{DUPLICATE, KUSTOMIZATION, KUSTOMIZE_PATCH, NOT_AN_OBJECT};
-use crate::yaml::{Content, Node, Place};
+use crate::yaml::{Content, Location, Node};
 use portcullis_api::admission::rules::NO_KIND;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-/// What a kustomization says that matters here.
+/// The relevant parts of a kustomization.
 pub(crate) struct Kustomization {
     pub(crate) diagnostic: Diagnostic,
-    /// Its patch files, relative to its folder.
+    /// Its patch files, relative to its directory.
     pub(crate) patches: Vec<PathBuf>,
 }
 
 impl Kustomization {
-    /// Reads a document, if it is a kustomization: by its `apiVersion`, or without one by its kind or file name.
+    /// Parses a document if it is a kustomization, judging by its `apiVersion`, or else by its kind or file name.
     pub(crate) fn of(file: &Path, node: &Node) -> Option<Self> {
         let is_one = match (text(node, "apiVersion"), text(node, "kind")) {
             (Some(version), _) => version.starts_with("kustomize.config.k8s.io/"),
@@ -68,7 +68,7 @@ fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
     }
 }
 
-/// Whether a patch may change a Gateway API object, as far as the kustomization itself tells.
+/// Whether a patch may change a Gateway API object, judging by the kustomization alone.
 fn patches_routing(patch: &Node) -> bool {
     match patch.get("target") {
         Some(target) => selects_routing(target),
@@ -100,7 +100,7 @@ fn hint(kustomization: &Path) -> String {
 pub(crate) struct Patches(BTreeMap<PathBuf, Vec<PathBuf>>);
 
 impl Patches {
-    /// Notes the patch files that a file names now.
+    /// Records the patch files that a file currently names.
     pub(crate) fn set(&mut self, file: &Path, relative: &[PathBuf]) {
         if relative.is_empty() {
             self.0.remove(file);
@@ -109,25 +109,25 @@ impl Patches {
         }
     }
 
-    /// Replaces what is said about patch files, which are not whole objects, with one error for each that patches an
-    /// object of a kind that is read. `objects` are those of a file, and `shown` its name in diagnostics.
+    /// Patch files are not complete objects. This replaces their diagnostics with one error per file that patches a
+    /// supported kind. `objects` lists a file's objects, and `display_path` gives its name in diagnostics.
     pub(crate) fn explain(
         &self,
         diagnostics: &mut Vec<Diagnostic>,
         objects: impl Fn(&Path) -> Vec<ObjectKey>,
-        shown: impl Fn(&Path) -> PathBuf,
+        display_path: impl Fn(&Path) -> PathBuf,
     ) {
         let owners =
             self.0.iter().flat_map(|(owner, patches)| patches.iter().map(move |patch| (patch, owner)));
         let (mut files, mut patched, mut errors) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for (patch, owner) in owners.collect::<BTreeMap<_, _>>() {
-            let (file, keys) = (Arc::new(shown(patch)), objects(patch));
+            let (file, keys) = (Arc::new(display_path(patch)), objects(patch));
             if let Some(key) = keys.first() {
-                let owner = shown(owner);
+                let owner = display_path(owner);
                 let message = format!("a patch of {}, which has not been built", owner.display());
                 let error =
                     Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message).with_hint(hint(&owner));
-                errors.push(error.about(key.clone()).at(at(&file, Place::START)));
+                errors.push(error.about(key.clone()).at(at(&file, Location::START)));
             }
             patched.extend(keys);
             files.insert(file);
@@ -146,7 +146,7 @@ impl Patches {
     }
 }
 
-/// The path that a file means by a relative one.
+/// Resolves a path relative to a file's directory.
 fn beside(file: &Path, relative: &Path) -> PathBuf {
     let mut path = file.parent().unwrap_or(file).to_owned();
     for component in relative.components() {

@@ -1,19 +1,20 @@
-//! Files and folders into the store, and again when they change.
+//! Loads manifests from files and directories into the store, and reloads them when they change.
 //!
-//! YAML means what it means to kubectl, every finding has its file, line and column, and what cannot be read
+//! YAML is interpreted as kubectl interprets it. Every diagnostic has a file, line and column, and invalid input
 //! keeps its last good version.
 //!
-//! Read in this order: [`load()`] (once) and [`watch()`] (from now on), `contents` (from a file's bytes to
-//! objects), `yaml` (from text to nodes), `tree` (which files there are), `corpus` (what all of them say
-//! together), `watch::follower` (when to read again), [`rules`] (what can be wrong), [`limits`] (what is too much).
+//! Read in this order: [`load()`] (once) and [`watch()`] (continuously), `contents` (bytes to objects), `yaml`
+//! (text to nodes), `tree` (which files exist), `catalog` (all files combined), `watch::reloader` (when to reload),
+//! [`rules`] (the diagnostics), [`limits`].
 #![forbid(unsafe_code)]
 
 mod cap;
+mod catalog;
 mod contents;
-mod corpus;
+mod deprecated;
 mod encoding;
 mod invisible;
-mod io_words;
+mod io_error;
 mod kustomize;
 pub mod limits;
 mod load;
@@ -25,8 +26,9 @@ mod tree;
 mod watch;
 mod yaml;
 
-pub use cap::capped;
-pub use io_words::io_words;
-pub use load::{Loaded, load, load_with_kustomize_namespaces, read};
-pub use sources::Sources;
+pub use cap::cap_diagnostics;
+pub use deprecated::*;
+pub use io_error::describe_io_error;
+pub use load::{LoadResult, load, load_with_kustomize_namespaces, read};
+pub use sources::SourceMap;
 pub use watch::{Update, Watcher, watch};

@@ -1,50 +1,50 @@
-//! Reading once.
+//! Loads files once.
 
 use crate::kustomize::FolderNamespaces;
 use crate::reader::Reader;
-use crate::sources::Sources;
+use crate::sources::SourceMap;
 use portcullis_api::{Diagnostic, Object};
 use portcullis_store::{Change, Report};
 use std::path::{Path, PathBuf};
 
-/// What files say at one time.
+/// The result of loading files.
 #[derive(Clone, Debug)]
-pub struct Loaded {
-    /// Every object that admission lets pass, each once, and the Namespaces that they need.
+pub struct LoadResult {
+    /// Every admitted object, once each, plus the Namespaces that they need.
     pub objects: Vec<Object>,
-    /// The routes, ListenerSets and policies that admission rejects: the traffic that they cover is to be refused.
+    /// The routes, ListenerSets and policies that admission rejected. The traffic that they cover must be denied.
     pub rejected: Vec<Report>,
-    /// All that is wrong, by file and place.
+    /// All diagnostics, sorted by file and position.
     pub diagnostics: Vec<Diagnostic>,
-    /// Where the objects were written.
-    pub sources: Sources,
+    /// Where each object is defined.
+    pub sources: SourceMap,
 }
 
-/// Reads files, folders with everything below them, and the standard input, which is `-`.
+/// Reads files, directories (recursively) and standard input (`-`).
 ///
-/// Nothing makes it fail: what cannot be read is among the diagnostics.
-pub fn load(paths: &[PathBuf]) -> Loaded {
-    Loaded::of(&mut Reader::start(paths, &mut |_| {}))
+/// It never fails: unreadable input is reported in the diagnostics.
+pub fn load(paths: &[PathBuf]) -> LoadResult {
+    LoadResult::of(&mut Reader::start(paths, &mut |_| {}))
 }
 
-/// Reads as [`load`] does, but an object without a namespace gets that of the nearest kustomization beside or above its
-/// file, within `paths`. Nothing else of kustomizations is applied.
-pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> Loaded {
-    Loaded::of(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::below(paths))))
+/// Like [`load`], but an object without a namespace gets that of the nearest kustomization beside or above its
+/// file, within `paths`. Nothing else in a kustomization is applied.
+pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
+    LoadResult::of(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::below(paths))))
 }
 
-/// Reads bytes as the only file, named `name`.
-pub fn read(name: &Path, bytes: &[u8]) -> Loaded {
+/// Loads `bytes` as if they were a single file called `name`.
+pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
     let mut reader = Reader::empty();
-    reader.take(name, Ok((bytes.to_vec(), None)));
-    Loaded::of(&mut reader)
+    reader.put_file(name, Ok((bytes.to_vec(), None)));
+    LoadResult::of(&mut reader)
 }
 
-impl Loaded {
-    /// What a reader has read at its start.
+impl LoadResult {
+    /// The result of a reader's initial load.
     pub(crate) fn of(reader: &mut Reader) -> Self {
         let (mut objects, mut rejected) = (Vec::new(), Vec::new());
-        for change in reader.settle() {
+        for change in reader.take_changes() {
             match change {
                 Change::Put(object) => objects.push(object),
                 Change::Report(report) => rejected.push(report),
@@ -54,7 +54,7 @@ impl Loaded {
         Self { objects, rejected, diagnostics: reader.diagnostics(), sources: reader.sources() }
     }
 
-    /// Takes the objects and rejections out, as the changes that put them into an empty store.
+    /// Takes the objects and rejections, as the changes that fill an empty store.
     pub fn take_changes(&mut self) -> impl Iterator<Item = Change> + use<> {
         let objects = std::mem::take(&mut self.objects).into_iter().map(Change::Put);
         objects.chain(std::mem::take(&mut self.rejected).into_iter().map(Change::Report))

@@ -1,80 +1,81 @@
-//! Where in its file each field of an object stands.
+//! The position of each field of an object in its file.
 
-use crate::yaml::{Content, Node, Place};
+use crate::yaml::{Content, Location, Node};
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Position};
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// An object's place in a file, with those of its fields.
+/// The position of an object and of its fields.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     file: Arc<PathBuf>,
-    /// The line from which those of `places` count.
+    /// The line that the positions in `layout` are relative to.
     line: u32,
-    places: Arc<Places>,
+    layout: Arc<Layout>,
 }
 
-/// How the objects of a file are laid out. Those of a large file come from a few templates, and share their places.
+/// Interns the field layouts of a file's objects. Those in a large file come from a few templates, so they share
+/// layouts.
 #[derive(Debug, Default)]
-pub(crate) struct Layouts(HashSet<Arc<Places>>);
+pub(crate) struct Layouts(HashSet<Arc<Layout>>);
 
 impl Layouts {
     pub(crate) fn source(&mut self, file: &Arc<PathBuf>, object: &Node) -> Source {
-        let (line, places) = Places::of(object);
-        let places = self.0.get(&places).cloned().unwrap_or_else(|| {
-            let places = Arc::new(places);
-            self.0.insert(Arc::clone(&places));
-            places
+        let (line, layout) = Layout::of(object);
+        let layout = self.0.get(&layout).cloned().unwrap_or_else(|| {
+            let layout = Arc::new(layout);
+            self.0.insert(Arc::clone(&layout));
+            layout
         });
-        Source { file: Arc::clone(file), line, places }
+        Source { file: Arc::clone(file), line, layout }
     }
 }
 
 impl Source {
-    /// The place of a field; that of the nearest field above it where it is not written.
+    /// The position of a field, or of its nearest ancestor if it is absent.
     ///
-    /// Of a list or mapping that is the place of its key, since its first entry may be lines away. A Secret's `data` may
-    /// be written as `stringData`, which an API server merges into it.
+    /// For a list or mapping this is the position of its key, since its first entry may be lines away. A Secret's
+    /// `data` may be written as `stringData`, which the API server merges into it.
     pub(crate) fn locate(&self, path: &FieldPath) -> Position {
-        let place = self.places.locate(path);
-        at(&self.file, Place { line: self.line + place.line, ..place })
+        let location = self.layout.locate(path);
+        at(&self.file, Location { line: self.line + location.line, ..location })
     }
 }
 
-/// A place in a file as diagnostics have it.
-pub(crate) fn at(file: &Arc<PathBuf>, place: Place) -> Position {
-    Position { file: Arc::clone(file), line: place.line, column: place.column }
+/// A location in a file, as a diagnostic's position.
+pub(crate) fn at(file: &Arc<PathBuf>, location: Location) -> Position {
+    Position { file: Arc::clone(file), line: location.line, column: location.column }
 }
 
-/// The nodes of an object in preorder, flat, since there are dozens for each of ten thousand objects.
+/// An object's nodes in preorder. Stored flat, since each of ten thousand objects has dozens.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Places {
+struct Layout {
     fields: Box<[Field]>,
     names: Box<str>,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Field {
-    place: Place,
-    /// The key's text in `names`; empty for entries of lists.
+    location: Location,
+    /// The range of its key in `names`. Empty for list items.
     name: (u32, u32),
-    /// How many fields, this one included, this node and all below it take.
-    extent: u32,
+    /// The number of fields in this node's subtree, including itself.
+    subtree_size: u32,
 }
 
-impl Places {
-    /// With the first of its lines, from which they count.
+impl Layout {
+    /// Returns the first line, and the layout relative to it.
     fn of(object: &Node) -> (u32, Self) {
-        let mut flat = Flat::default();
-        flat.push(object, object.place, "");
-        let first = flat.fields.iter().map(|field| field.place.line).min().unwrap_or(0);
-        flat.fields.iter_mut().for_each(|field| field.place.line -= first);
-        (first, Self { fields: flat.fields.into(), names: flat.names.into() })
+        let mut builder = LayoutBuilder::default();
+        builder.push(object, object.location, "");
+        let first = builder.fields.iter().map(|field| field.location.line).min().unwrap_or(0);
+        builder.fields.iter_mut().for_each(|field| field.location.line -= first);
+        (first, Self { fields: builder.fields.into(), names: builder.names.into() })
     }
 
-    fn locate(&self, path: &FieldPath) -> Place {
+    fn locate(&self, path: &FieldPath) -> Location {
         let steps = path.steps();
         let mut found = self.descend(steps);
         if let Some((Step::Field(first), below)) = steps.split_first()
@@ -87,24 +88,24 @@ impl Places {
                 found = as_text;
             }
         }
-        self.fields.get(found.1).map_or(Place { line: 1, column: 1 }, |field| field.place)
+        self.fields.get(found.1).map_or(Location { line: 1, column: 1 }, |field| field.location)
     }
 
-    /// How many steps lead to something that is written, and to which field.
+    /// Follows the steps as far as they exist. Returns how many matched, and the index of the field reached.
     fn descend(&self, steps: &[Step]) -> (usize, usize) {
-        let (mut at, mut extent) = (0, self.fields.len());
+        let (mut at, mut subtree_size) = (0, self.fields.len());
         for (depth, step) in steps.iter().enumerate() {
-            match self.child(at, extent, step) {
-                Some((child, child_extent)) => (at, extent) = (child, child_extent),
+            match self.child(at, subtree_size, step) {
+                Some((child, child_size)) => (at, subtree_size) = (child, child_size),
                 None => return (depth, at),
             }
         }
         (steps.len(), at)
     }
 
-    /// The child of the node at `at` that a step leads to, with its extent.
-    fn child(&self, at: usize, extent: usize, step: &Step) -> Option<(usize, usize)> {
-        let end = at + extent;
+    /// The child of the node at `at` that a step selects, with its subtree size.
+    fn child(&self, at: usize, subtree_size: usize, step: &Step) -> Option<(usize, usize)> {
+        let end = at + subtree_size;
         let mut child = at + 1;
         let mut index = 0;
         while child < end {
@@ -114,9 +115,9 @@ impl Places {
                 Step::Index(wanted) => index == *wanted,
             };
             if found {
-                return Some((child, field.extent as usize));
+                return Some((child, field.subtree_size as usize));
             }
-            child += (field.extent as usize).max(1);
+            child += (field.subtree_size as usize).max(1);
             index += 1;
         }
         None
@@ -129,40 +130,40 @@ impl Places {
 }
 
 #[derive(Default)]
-struct Flat {
+struct LayoutBuilder {
     fields: Vec<Field>,
     names: String,
 }
 
-impl Flat {
-    /// `key` is the place of the key or, in a list, of the entry.
-    fn push(&mut self, node: &Node, key: Place, name: &str) {
-        let place = if matches!(node.content, Content::Scalar(_)) { node.place } else { key };
+impl LayoutBuilder {
+    /// `key` is the location of the key or, in a list, of the item.
+    fn push(&mut self, node: &Node, key: Location, name: &str) {
+        let location = if matches!(node.content, Content::Scalar(_)) { node.location } else { key };
         let start = size(self.names.len());
         self.names.push_str(name);
         let at = self.fields.len();
-        self.fields.push(Field { place, name: (start, size(self.names.len())), extent: 1 });
+        self.fields.push(Field { location, name: (start, size(self.names.len())), subtree_size: 1 });
         match &node.content {
             Content::Scalar(_) => {}
             Content::Sequence(items) => {
                 for item in items.iter() {
-                    self.push(item, item.place, "");
+                    self.push(item, item.location, "");
                 }
             }
             Content::Mapping(entries) => {
                 for entry in entries.iter() {
-                    self.push(&entry.value, entry.place, &entry.key);
+                    self.push(&entry.value, entry.location, &entry.key);
                 }
             }
         }
-        let extent = size(self.fields.len() - at);
+        let subtree_size = size(self.fields.len() - at);
         if let Some(field) = self.fields.get_mut(at) {
-            field.extent = extent;
+            field.subtree_size = subtree_size;
         }
     }
 }
 
-/// Files are bounded far below four gigabytes.
+/// Files are limited to far less than 4 GiB.
 fn size(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }

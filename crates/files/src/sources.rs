@@ -1,24 +1,24 @@
-//! Where every object that is served was written.
+//! Maps each served object to its definition.
 
 use crate::positions::Source;
 use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Position};
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// The places of all objects that were read from files. Clones share what they know, and follow reloads.
+/// The positions of all objects that were read from files. Clones share their state and follow reloads.
 #[derive(Clone, Debug, Default)]
-pub struct Sources(Arc<RwLock<HashMap<ObjectKey, Source>>>);
+pub struct SourceMap(Arc<RwLock<HashMap<ObjectKey, Source>>>);
 
-impl Sources {
-    /// The place of an object's field, or of the nearest field above it that is written.
+impl SourceMap {
+    /// The position of an object's field, or of its nearest ancestor if it is absent.
     pub fn locate(&self, object: &ObjectKey, path: &FieldPath) -> Option<Position> {
         let sources = self.0.read().unwrap_or_else(PoisonError::into_inner);
         sources.get(object).map(|source| source.locate(path))
     }
 
-    /// The diagnostic with its place, if it is about an object of ours and has none yet.
+    /// Adds a position to a diagnostic that has none, if its object is known.
     #[must_use]
-    pub fn place(&self, diagnostic: Diagnostic) -> Diagnostic {
+    pub fn with_position(&self, diagnostic: Diagnostic) -> Diagnostic {
         let object = diagnostic.object.as_ref().filter(|_| diagnostic.position.is_none());
         match object.and_then(|object| self.locate(object, &diagnostic.path)) {
             Some(position) => diagnostic.at(position),

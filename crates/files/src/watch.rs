@@ -1,56 +1,56 @@
-//! Reading again whenever something changes.
+//! Reloads files when they change.
 //!
-//! [`notices`] asks the operating system to tell of events, [`events`] says what an event means for a path,
-//! [`interests`] which of our paths it concerns, and [`follower`] waits until it is time and reads.
+//! [`notifier`] subscribes to file system events, [`events`] classifies them, [`interests`] maps them to our paths,
+//! and [`reloader`] debounces them and reads the files.
 
 mod events;
-mod follower;
 mod interests;
-mod notices;
+mod notifier;
+mod reloader;
 
-use crate::load::Loaded;
-use follower::{Follower, Message};
-use notices::Notices;
+use crate::load::LoadResult;
+use notifier::Notifier;
 use portcullis_api::Diagnostic;
 use portcullis_store::Change;
+use reloader::{Message, Reloader};
 use std::path::PathBuf;
 use tokio::sync::mpsc;
 
-/// Updates that may wait to be taken before files are no longer read.
-const WAITING: usize = 16;
+/// The capacity of the update queue. When it is full, reloading pauses.
+const UPDATE_QUEUE_CAPACITY: usize = 16;
 
-/// What has changed in files, and what is wrong with them now.
+/// The changes from one reload, and the current diagnostics.
 #[derive(Clone, Debug)]
 pub struct Update {
-    /// To apply to the store, in order.
+    /// The changes to apply to the store, in order.
     pub changes: Vec<Change>,
-    /// All that is wrong now, not only since the last update.
+    /// All current diagnostics, not only the new ones.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Follows changes on a thread of its own until it is dropped.
+/// Watches files on a dedicated thread until it is dropped.
 #[derive(Debug)]
 pub struct Watcher {
     updates: mpsc::Receiver<Update>,
     stop: std::sync::mpsc::Sender<Message>,
 }
 
-/// Reads paths as [`load`](crate::load()) does, and follows their changes from that moment on.
+/// Loads paths like [`load`](crate::load()), and watches them from then on.
 ///
 /// # Errors
 ///
-/// When no thread can be started. Paths that cannot be watched are looked at every two seconds instead, and
-/// that is among the diagnostics.
-pub fn watch(paths: &[PathBuf]) -> std::io::Result<(Loaded, Watcher)> {
+/// If no thread can be started. Paths that cannot be watched are polled every two seconds instead, with a
+/// diagnostic.
+pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     let (stop, messages) = std::sync::mpsc::channel();
-    let (updates, taken) = mpsc::channel(WAITING);
-    let (loaded, follower) = Follower::start(paths, Notices::to(stop.clone()), messages, updates);
-    std::thread::Builder::new().name("files".into()).spawn(move || follower.run())?;
-    Ok((loaded, Watcher { updates: taken, stop }))
+    let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
+    let (loaded, reloader) = Reloader::start(paths, Notifier::to(stop.clone()), messages, updates);
+    std::thread::Builder::new().name("files".into()).spawn(move || reloader.run())?;
+    Ok((loaded, Watcher { updates: receiver, stop }))
 }
 
 impl Watcher {
-    /// The next update; `None` once nothing can change any more. Nothing is lost when the future is dropped.
+    /// The next update, or `None` once the watcher has stopped. Cancellation safe.
     pub async fn next(&mut self) -> Option<Update> {
         self.updates.recv().await
     }
@@ -63,7 +63,7 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        // The thread may have ended already, and then hears nothing.
+        // The thread may have exited already.
         let _ = self.stop.send(Message::Stop);
         self.updates.close();
     }

@@ -1,8 +1,8 @@
-//! YAML as kubectl reads it, with the place of every node.
+//! YAML as kubectl reads it, with the location of every node.
 //!
-//! [`parse`] turns text into [`Document`]s of [`Node`]s: events come from `granit-parser`, plain scalars get
-//! YAML 1.1 meaning ([`scalar`]), anchors and merge keys are expanded within bounds ([`compose`]). JSON is
-//! read by the same path, of which it is a subset but for values that follow each other ([`json_values`]).
+//! [`parse`] turns text into [`Document`]s of [`Node`]s. Events come from `granit-parser`, plain scalars are
+//! resolved as in YAML 1.1 ([`scalar`]), and anchors and merge keys are expanded within limits ([`compose`]). JSON
+//! takes the same path, since it is a subset of YAML except for concatenated values ([`json_values`]).
 
 mod budget;
 mod compose;
@@ -26,77 +26,77 @@ use portcullis_api::{FieldPath, Rule};
 use std::fmt;
 use std::rc::Rc;
 
-/// A place in a file: both numbers count from 1, columns in characters.
+/// A location in a file. Both numbers start at 1, and columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     /// The line.
     pub(crate) line: u32,
     /// The column.
     pub(crate) column: u32,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.line, self.column)
     }
 }
 
-/// Why a document, or the rest of the file after it, cannot be read.
+/// Why a document, or the rest of the file, cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct ParseError {
     pub(crate) rule: &'static Rule,
-    pub(crate) place: Place,
+    pub(crate) location: Location,
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
 }
 
-impl Fault {
-    /// A fault of the YAML itself.
-    fn new(place: Place, message: impl Into<String>) -> Self {
-        Self::of(&NOT_YAML, place, message)
+impl ParseError {
+    /// An error in the YAML itself.
+    fn new(location: Location, message: impl Into<String>) -> Self {
+        Self::of(&NOT_YAML, location, message)
     }
 
-    pub(crate) fn of(rule: &'static Rule, place: Place, message: impl Into<String>) -> Self {
-        Self { rule, place, message: message.into(), hint: None }
+    pub(crate) fn of(rule: &'static Rule, location: Location, message: impl Into<String>) -> Self {
+        Self { rule, location, message: message.into(), hint: None }
     }
 
     fn with_hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    /// An object has more nodes than it may.
-    pub(crate) fn object_too_large(place: Place) -> Self {
+    /// An object exceeds the node limit.
+    pub(crate) fn object_too_large(location: Location) -> Self {
         let message = format!("an object with more than {} nodes", grouped(MAX_OBJECT_NODES));
-        Self::of(&TOO_LARGE, place, message)
+        Self::of(&TOO_LARGE, location, message)
             .with_hint("split the object, or move the file if it is not a manifest")
     }
 }
 
-/// A document: its value, or all that is wrong with it. Empty documents do not appear.
-pub(crate) type Document = Result<Node, Damaged>;
+/// A document's value, or all its errors. Empty documents are skipped.
+pub(crate) type Document = Result<Node, InvalidDocument>;
 
-/// A document that is not valid YAML, or is past a limit.
+/// A document that is not valid YAML or exceeds a limit.
 #[derive(Debug)]
-pub(crate) struct Damaged {
-    pub(crate) faults: Vec<Fault>,
-    /// Its value without what is wrong, if it could be read to its end.
+pub(crate) struct InvalidDocument {
+    pub(crate) parse_errors: Vec<ParseError>,
+    /// Its value without the invalid parts, if it could be parsed to its end.
     pub(crate) rest: Option<Node>,
 }
 
-impl From<Fault> for Damaged {
-    fn from(fault: Fault) -> Self {
-        Self { faults: vec![fault], rest: None }
+impl From<ParseError> for InvalidDocument {
+    fn from(parse_error: ParseError) -> Self {
+        Self { parse_errors: vec![parse_error], rest: None }
     }
 }
 
-/// A value and where it stands.
+/// A value and its location.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Node {
-    pub(crate) place: Place,
+    pub(crate) location: Location,
     pub(crate) content: Content,
 }
 
-/// What a node holds. Tags are already applied, aliases and merge keys expanded; an alias shares its anchor's content.
+/// A node's value, with tags applied and aliases and merge keys expanded. An alias shares its anchor's content.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Content {
     Scalar(Scalar),
@@ -108,16 +108,17 @@ pub(crate) enum Content {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
     pub(crate) key: Rc<str>,
-    pub(crate) place: Place,
+    pub(crate) location: Location,
     pub(crate) value: Node,
 }
 
-/// Hands over the documents of a text, in order. One at a time: as nodes they are twenty times their text.
-pub(crate) fn parse(text: &str, mut take: impl FnMut(Document)) {
+/// Passes each document of a text to `emit`, in order. They are streamed because nodes emit twenty times the memory
+/// of their text.
+pub(crate) fn parse(text: &str, mut emit: impl FnMut(Document)) {
     let mut budget = Budget::of_text(text.len());
-    let parts = json_values::split(text).unwrap_or_else(|| vec![(text, Place::START)]);
+    let parts = json_values::split(text).unwrap_or_else(|| vec![(text, Location::START)]);
     for (part, start) in parts {
-        compose::parse(part, start, &mut budget, &mut take);
+        compose::parse(part, start, &mut budget, &mut emit);
     }
 }
 
@@ -128,12 +129,12 @@ impl Content {
 }
 
 impl Node {
-    /// Whether this is nothing: an empty document, `~` or `null`.
+    /// Whether this is an empty document, `~` or `null`.
     fn is_null(&self) -> bool {
         matches!(&self.content, Content::Scalar(scalar) if scalar.value == scalar::Resolved::Null)
     }
 
-    /// Levels of collections, this one included.
+    /// The nesting depth of collections, including this one.
     fn depth(&self) -> usize {
         match &self.content {
             Content::Scalar(_) => 0,
@@ -142,7 +143,7 @@ impl Node {
         }
     }
 
-    /// This node and all below it, keys included.
+    /// The number of nodes in this subtree, including keys.
     pub(crate) fn count(&self) -> usize {
         1 + match &self.content {
             Content::Scalar(_) => 0,
@@ -159,7 +160,7 @@ impl Node {
         }
     }
 
-    /// The node that a field path leads to.
+    /// The node at a field path.
     pub(crate) fn at(&self, path: &FieldPath) -> Option<&Node> {
         path.steps().iter().try_fold(self, |node, step| match (step, &node.content) {
             (Step::Field(name) | Step::Key(name), _) => node.get(name),

@@ -1,4 +1,4 @@
-//! Causes that only the text of a file shows: quotes that are missing, and characters that cannot be seen.
+//! Root causes that only a file's text reveals: missing quotes and invisible characters.
 
 use crate::invisible;
 use crate::rules::INVISIBLE_CHARACTER;
@@ -7,7 +7,7 @@ use portcullis_api::admission::rules::{UNREADABLE, WRONG_TYPE};
 use portcullis_api::field_path::Step;
 use portcullis_api::{Diagnostic, FieldPath};
 
-/// A finding of admission with what the scalar that it is about tells.
+/// Extends an admission diagnostic with what the text of its scalar reveals.
 pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     let Some(Content::Scalar(scalar)) = object.at(&diagnostic.path).map(|node| &node.content) else {
         return diagnostic;
@@ -17,7 +17,7 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
         let message = format!("{}; the value contains {character}", diagnostic.message);
         return Diagnostic { message, ..diagnostic }.with_hint(invisible::HINT);
     }
-    // YAML took a plain scalar for a boolean or number: the hint quotes `on`, not the `true` that it means.
+    // YAML parsed a plain scalar as a boolean or number. The hint quotes the text (`on`), not its value (`true`).
     let wants_string =
         [&WRONG_TYPE, &UNREADABLE].contains(&diagnostic.rule) && diagnostic.message.contains("string");
     if wants_string && scalar.as_str().is_none() && !scalar.text.is_empty() {
@@ -26,10 +26,11 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
     diagnostic
 }
 
-/// The error for an invisible character in a name that admission did not know, if there is one.
+/// The error for an invisible character in a name that admission did not recognize, if there is one.
 ///
-/// No-break spaces do not indent: the field moves to the top of the object, and whatever it held would be dropped.
-pub(super) fn invisible_name(object: &Node, findings: &[Diagnostic]) -> Option<Diagnostic> {
+/// No-break spaces do not count as indentation, so the field moves to the top level and its contents would be
+/// dropped.
+pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Option<Diagnostic> {
     let in_type = ["apiVersion", "kind"].into_iter().find_map(|field| {
         let character = invisible::find(object.get(field)?.as_str()?)?;
         Some(Diagnostic::new(
@@ -44,16 +45,17 @@ pub(super) fn invisible_name(object: &Node, findings: &[Diagnostic]) -> Option<D
         let message = format!("the key {:?} is written with {character}", invisible::removed(key).trim());
         Some(Diagnostic::new(&INVISIBLE_CHARACTER, path.clone(), message))
     };
-    // Admission stops at a missing `apiVersion` or `kind`, without naming the key that was meant for it.
+    // Admission stops at a missing `apiVersion` or `kind`, without naming the misspelt key.
     let at_top = || {
         let Content::Mapping(entries) = &object.content else { return None };
-        findings.iter().find(|finding| finding.is_error())?;
+        diagnostics.iter().find(|diagnostic| diagnostic.is_error())?;
         entries.iter().find_map(|entry| in_key(&FieldPath::of(&entry.key)))
     };
-    in_type.or_else(|| findings.iter().find_map(|finding| in_key(&finding.path))).or_else(at_top)
+    in_type.or_else(|| diagnostics.iter().find_map(|diagnostic| in_key(&diagnostic.path))).or_else(at_top)
 }
 
-/// A syntax error with what pasting has left in the lines that lead to it: an invisible character, or a code fence.
+/// Extends a syntax error with any copy-and-paste debris in the preceding lines: an invisible character or a code
+/// fence.
 pub(super) fn syntax_error(diagnostic: &mut Diagnostic, lines: &[(u32, &str)]) {
     let in_line = |(number, line): &(u32, &str)| Some((*number, invisible::find(line.split('#').next()?)?));
     if let Some((number, character)) = lines.iter().rev().find_map(in_line) {

@@ -1,18 +1,18 @@
-//! Documents with neither `apiVersion` nor `kind`: another tool's YAML, or what is left of a damaged object.
+//! Documents with neither `apiVersion` nor `kind`: another tool's YAML, or the remains of a damaged object.
 
 use crate::invisible;
 use crate::yaml::{Content, Node};
 
-/// Whether a document says neither what kind it is nor of which API.
+/// Whether a document has neither `apiVersion` nor `kind`.
 pub(super) fn is_untyped(node: &Node) -> bool {
     node.get("apiVersion").is_none() && node.get("kind").is_none()
 }
 
-/// Whether an untyped document was probably meant as an object, or as a part of the object before it. Skipping that
-/// with a note could drop a protection.
+/// Whether an untyped document was probably meant as an object, or as part of the previous one. Skipping it with a
+/// mere note could drop a protection.
 pub(super) fn is_damaged_object(node: &Node, follows_object: bool) -> bool {
-    // A stray `---` cuts an object in two; the second half is indented, or begins with a field of objects.
-    let is_cut_off = follows_object && node.place.column > 1;
+    // A stray `---` cuts an object in two. The second half is indented, or begins with a typical object field.
+    let is_cut_off = follows_object && node.location.column > 1;
     match &node.content {
         Content::Mapping(entries) => {
             let has = |key| node.get(key).is_some();
@@ -27,7 +27,7 @@ pub(super) fn is_damaged_object(node: &Node, follows_object: bool) -> bool {
         Content::Sequence(items) => {
             is_cut_off || items.iter().any(|item| item.get("apiVersion").and(item.get("kind")).is_some())
         }
-        // A file that ends within its first word, or that has no ordinary space after its colons.
+        // A file truncated in its first word, or one without an ordinary space after its colons.
         Content::Scalar(scalar) => {
             ["apiVersion", "kind", "---"].iter().any(|first| first.starts_with(&*scalar.text))
                 || scalar.text.contains("apiVersion:")

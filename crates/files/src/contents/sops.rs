@@ -1,22 +1,23 @@
-//! Objects that SOPS has encrypted.
+//! Detects objects encrypted with SOPS.
 
 use crate::rules::{ENCRYPTED_OBJECT, ENCRYPTED_SECRET};
 use crate::yaml::{Content, Node};
 use portcullis_api::{Diagnostic, FieldPath, Kind};
 use std::path::Path;
 
-/// How every value begins that SOPS has encrypted.
+/// The prefix of every value that SOPS has encrypted.
 const CIPHERTEXT: &str = "ENC[AES256_GCM,";
 
-/// The diagnostic for an encrypted object, unless it is of a kind that is not read anyway.
+/// The diagnostic for an encrypted object, unless its kind is ignored anyway.
 ///
-/// For a Secret or ConfigMap it is a warning: whatever refers to one that is missing fails with its own error.
+/// For a Secret or ConfigMap it is only a warning, because anything that refers to a missing one gets its own
+/// error.
 pub(super) fn encrypted(file: &Path, object: &Node, kind: Option<Kind>) -> Option<Diagnostic> {
     object.get("sops").filter(|_| has_ciphertext(object))?;
     let rule = match kind {
         Some(Kind::Secret | Kind::ConfigMap) => &ENCRYPTED_SECRET,
         Some(_) => &ENCRYPTED_OBJECT,
-        // Encrypted as a whole, it may be anything.
+        // If even its kind is encrypted, it could be anything.
         None if ["apiVersion", "kind"].iter().filter_map(|key| object.get(key)).any(has_ciphertext) => {
             &ENCRYPTED_OBJECT
         }

@@ -1,6 +1,7 @@
-//! Text that a tool must fill in first: Helm charts, other `{{ }}` templates, and `${VAR}` placeholders.
+//! Detects unrendered input: Helm charts, other `{{ }}` templates, and `${VAR}` placeholders.
 //!
-//! Both are also legitimate text, as in a ConfigMap, so they count only where they keep a file or object from being read.
+//! Both syntaxes are also legitimate text, for example in a ConfigMap, so they count only where they make a file or
+//! object invalid.
 
 use crate::rules::{HELM_CHART, PLACEHOLDER, TEMPLATE};
 use crate::yaml::{Content, Node};
@@ -21,7 +22,8 @@ pub(super) fn chart(file: &Path, node: &Node) -> Option<Diagnostic> {
     Some(Diagnostic::new(&HELM_CHART, FieldPath::ROOT, message).with_hint(helm_hint(file.parent())))
 }
 
-/// The one diagnostic for a file that is not YAML because it is a template; `lines` lead to its first syntax error.
+/// The single diagnostic for a file that is not valid YAML because it is a template. `lines` lead up to its first
+/// syntax error.
 pub(super) fn unparsed(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option<Diagnostic> {
     let (_, failing) = lines.last()?;
     let is_action = |line: &str| line.starts_with("{{") || line.starts_with("{%");
@@ -41,8 +43,8 @@ pub(super) fn unparsed(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option
     Some(with_template_hint(diagnostic, file))
 }
 
-/// Whether a template may yield an object without which traffic is served differently. Services, Secrets and the like
-/// are not such: what refers to a missing one is refused.
+/// Whether a template may produce an object whose absence changes how traffic is served. Services, Secrets and the
+/// like do not count, because references to missing ones fail closed.
 fn may_render_routing(text: &str, in_chart: bool) -> bool {
     let referenced = [Kind::Service, Kind::Secret, Kind::ConfigMap, Kind::EndpointSlice];
     let is_routing =
@@ -54,15 +56,18 @@ fn may_render_routing(text: &str, in_chart: bool) -> bool {
         || kinds.any(|kind| kind.contains("{{") || is_routing(kind))
 }
 
-/// Replaces the errors that placeholders and template actions cause in an object with one; whether there was any.
+/// Replaces the errors that placeholders and template actions cause in an object with a single one. Returns whether
+/// there were any.
 ///
-/// One in a policy's target counts though admission accepts it: the policy would protect nothing.
-pub(super) fn replace_errors(file: &Path, object: &Node, findings: &mut Vec<Diagnostic>) -> bool {
+/// A placeholder in a policy's target counts even though admission accepts it, since the policy would protect
+/// nothing.
+pub(super) fn replace_errors(file: &Path, object: &Node, diagnostics: &mut Vec<Diagnostic>) -> bool {
     let mut first = None;
-    findings.retain(|finding| {
-        let is_of_value = finding.is_error() && finding.rule != &UNKNOWN_FIELD && !finding.path.is_root();
-        let node = object.at(&finding.path).filter(|_| is_of_value);
-        let cause = node.and_then(|node| unfilled(file, node, &finding.path, 1));
+    diagnostics.retain(|diagnostic| {
+        let is_about_value =
+            diagnostic.is_error() && diagnostic.rule != &UNKNOWN_FIELD && !diagnostic.path.is_root();
+        let node = object.at(&diagnostic.path).filter(|_| is_about_value);
+        let cause = node.and_then(|node| unrendered(file, node, &diagnostic.path, 1));
         let is_kept = cause.is_none();
         first = first.take().or(cause);
         is_kept
@@ -70,16 +75,16 @@ pub(super) fn replace_errors(file: &Path, object: &Node, findings: &mut Vec<Diag
     let in_targets = || {
         let spec = object.get("spec")?;
         let mut written = TARGETS.into_iter().filter_map(|field| Some((field, spec.get(field)?)));
-        written.find_map(|(field, node)| unfilled(file, node, &FieldPath::of("spec").field(field), 3))
+        written.find_map(|(field, node)| unrendered(file, node, &FieldPath::of("spec").field(field), 3))
     };
     let is_ours = object.get("apiVersion").and_then(Node::as_str).is_some_and(super::mentions_gateway_api);
     let Some(cause) = first.or_else(|| is_ours.then(in_targets).flatten()) else { return false };
-    findings.insert(0, cause);
+    diagnostics.insert(0, cause);
     true
 }
 
-/// The error for the first scalar that is still to be filled in, at most `depth` levels below a node.
-fn unfilled(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<Diagnostic> {
+/// The error for the first unrendered scalar at most `depth` levels below a node.
+fn unrendered(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<Diagnostic> {
     match &node.content {
         Content::Scalar(scalar) => match placeholder(&scalar.text) {
             Some(name) => Some(unsubstituted(file, path.clone(), name)),
@@ -92,14 +97,15 @@ fn unfilled(file: &Path, node: &Node, path: &FieldPath, depth: usize) -> Option<
         Content::Sequence(items) => items
             .iter()
             .enumerate()
-            .find_map(|(index, item)| unfilled(file, item, &path.index(index), depth - 1)),
-        Content::Mapping(entries) => {
-            entries.iter().find_map(|entry| unfilled(file, &entry.value, &path.field(&entry.key), depth - 1))
-        }
+            .find_map(|(index, item)| unrendered(file, item, &path.index(index), depth - 1)),
+        Content::Mapping(entries) => entries
+            .iter()
+            .find_map(|entry| unrendered(file, &entry.value, &path.field(&entry.key), depth - 1)),
     }
 }
 
-/// The variable of the first `${NAME}` or `${NAME:=default}`. The default may be a secret, and is left out.
+/// The variable name of the first `${NAME}` or `${NAME:=default}`. The default is omitted because it may be a
+/// secret.
 fn placeholder(text: &str) -> Option<&str> {
     text.split("${").skip(1).find_map(|rest| {
         let (name, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
@@ -112,7 +118,7 @@ fn unsubstituted(file: &Path, path: FieldPath, name: &str) -> Diagnostic {
     Diagnostic::new(&PLACEHOLDER, path, format!("${{{name}}} has not been substituted")).with_hint(hint)
 }
 
-/// The folder of the chart that a file is a template of, by Helm's layout.
+/// The directory of the chart that a template file belongs to, following Helm's layout.
 fn chart_of(file: &Path) -> Option<&Path> {
     file.ancestors().find(|folder| folder.ends_with("templates"))?.parent()
 }

@@ -1,7 +1,8 @@
-//! The namespace that a kustomization gives to the files in and below its folder.
+//! The namespace that a kustomization sets for the files in and below its directory.
 //!
-//! GitOps repositories leave `metadata.namespace` out and set it once for a folder. Only `check --for cluster` asks for
-//! this: it goes by folders and not by `resources`, which is right for the usual layouts and too vague to serve by.
+//! GitOps repositories omit `metadata.namespace` and set it once per directory. Only `check --for cluster` uses
+//! this: it follows directories rather than `resources`, which suits the usual layouts but is too imprecise for
+//! serving.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use crate::{encoding, yaml};
 /// The names that kustomize looks for.
 const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
-/// The namespaces of folders, each read once.
+/// A cache of each directory's namespace.
 pub(crate) struct FolderNamespaces {
     /// Nothing above these is read.
     roots: Vec<PathBuf>,
@@ -38,7 +39,7 @@ impl FolderNamespaces {
     }
 }
 
-/// What is wrong with the kustomization is reported when it is read as one of the files.
+/// Errors are ignored here. They are reported when the kustomization is read as an ordinary file.
 fn read(folder: &Path) -> Option<Arc<str>> {
     let is_readable =
         |path: &PathBuf| path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE_BYTES);
@@ -51,7 +52,7 @@ fn read(folder: &Path) -> Option<Arc<str>> {
     namespace.map(|namespace| namespace.shared())
 }
 
-/// Gives an object the namespace, unless it has one or is of a kind without namespaces.
+/// Sets an object's namespace, unless it has one or is cluster-scoped.
 pub(crate) fn in_namespace(mut object: Value, namespace: Option<&str>) -> Value {
     let Some(namespace) = namespace else { return object };
     let kind = object.get("kind").and_then(Value::as_str);

@@ -1,25 +1,25 @@
-//! What a path depends on: every name on the way to what it finally means, links followed.
+//! Resolves symlinks, recording every directory entry that a path depends on.
 
 use super::Watch;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Links on one way, as many as Linux follows.
+/// The maximum number of symlinks in one path, the same as in Linux.
 const MAX_LINKS: usize = 40;
 
-/// A name in a folder, whose path is free of links. If it comes to mean something else, so does the path.
+/// An entry in a canonical directory. If it changes, the path may resolve differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hop {
     pub(crate) folder: PathBuf,
     pub(crate) name: OsString,
 }
 
-/// The hops of an absolute path, as far as they exist and one beyond.
+/// The hops of an absolute path, up to and including the first that does not exist.
 ///
-/// Of kubelet's `/conf/a.yaml -> ..data/a.yaml` with `..data -> ..2026` these are, after those of `/conf`,
+/// For the kubelet's `/conf/a.yaml -> ..data/a.yaml` with `..data -> ..2026`, these are the hops of `/conf`, then
 /// `a.yaml`, `..data` and `..2026` in `/conf`, and `a.yaml` in `/conf/..2026`.
-pub(crate) fn follow(path: &Path, watch: Watch<'_>) -> Vec<Hop> {
+pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<Hop> {
     let mut hops = Vec::new();
     let mut real = PathBuf::from("/");
     let mut ahead = steps(path);
@@ -59,7 +59,7 @@ enum Step {
     Down(OsString),
 }
 
-/// The steps of a path, the last first.
+/// The steps of a path, in reverse order.
 fn steps(path: &Path) -> Vec<Step> {
     let steps = path.components().rev().filter_map(|component| match component {
         Component::Normal(name) => Some(Step::Down(name.to_owned())),

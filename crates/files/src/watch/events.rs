@@ -1,39 +1,39 @@
-//! What an event of the operating system means for a path.
+//! Classifies file system events.
 
 use notify::EventKind;
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RenameMode};
 
-/// What has happened to a path.
+/// What happened to a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// A file was made, and its contents may follow.
-    MadeFile,
-    /// A folder was made, and its contents may follow.
-    MadeFolder,
-    /// Somebody is writing.
+    /// A file was created, and its contents may follow.
+    FileCreated,
+    /// A directory was created, and its contents may follow.
+    DirectoryCreated,
+    /// It is being written.
     Written,
-    /// Whoever wrote has closed, or a finished file or folder was moved here.
-    Settled,
-    /// Its rights or times have changed, or nobody knows what.
+    /// The writer closed it, or a complete file or directory was moved here.
+    Completed,
+    /// Its permissions or timestamps changed, or the event is unspecific.
     Touched,
-    /// It is gone.
+    /// It was deleted or moved away.
     Removed,
 }
 
 impl Effect {
-    /// The effect of an event, if it has one for us.
+    /// The effect of an event, or `None` if it is irrelevant.
     pub(super) fn of(kind: &EventKind) -> Option<Self> {
         match kind {
-            EventKind::Access(AccessKind::Close(AccessMode::Write)) => Some(Self::Settled),
+            EventKind::Access(AccessKind::Close(AccessMode::Write)) => Some(Self::Completed),
             EventKind::Access(_) => None,
-            EventKind::Create(CreateKind::Folder) => Some(Self::MadeFolder),
-            EventKind::Create(_) => Some(Self::MadeFile),
+            EventKind::Create(CreateKind::Folder) => Some(Self::DirectoryCreated),
+            EventKind::Create(_) => Some(Self::FileCreated),
             EventKind::Modify(ModifyKind::Data(_)) => Some(Self::Written),
             EventKind::Modify(ModifyKind::Name(RenameMode::From)) | EventKind::Remove(_) => {
                 Some(Self::Removed)
             }
-            EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => None, // From and To have been told
-            EventKind::Modify(ModifyKind::Name(_)) => Some(Self::Settled),
+            EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => None, // already reported as From and To
+            EventKind::Modify(ModifyKind::Name(_)) => Some(Self::Completed),
             EventKind::Modify(_) | EventKind::Any | EventKind::Other => Some(Self::Touched),
         }
     }

@@ -1,15 +1,15 @@
-//! Which of our paths an event concerns.
+//! Maps an event's path to the paths of ours that it affects.
 
 use crate::tree::{Tree, is_hidden};
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
-/// By paths free of links, as events name them; rebuilt when folders or links change.
+/// Keyed by canonical path, as in events. Rebuilt when directories or symlinks change.
 #[derive(Debug, Default)]
 pub(super) struct Interests {
-    /// The folders of ours that are this folder.
+    /// Our paths to each directory.
     folders: HashMap<PathBuf, Vec<PathBuf>>,
-    /// The roots and links whose meaning depends on this path.
+    /// The roots and symlinks whose resolution depends on each path.
     hops: HashMap<PathBuf, Vec<PathBuf>>,
 }
 
@@ -27,25 +27,25 @@ impl Interests {
         interests
     }
 
-    /// Every folder to be told of.
+    /// Every directory that must be watched.
     pub(super) fn watched(&self) -> HashSet<PathBuf> {
         let of_hops = self.hops.keys().filter_map(|hop| hop.parent()).map(Path::to_owned);
         self.folders.keys().cloned().chain(of_hops).collect()
     }
 
-    /// The paths that an event at this path concerns.
-    pub(super) fn concerned(&self, path: &Path) -> HashSet<PathBuf> {
-        let mut concerned: HashSet<PathBuf> = self.hops.get(path).into_iter().flatten().cloned().collect();
+    /// The paths that an event at this path affects.
+    pub(super) fn affected(&self, path: &Path) -> HashSet<PathBuf> {
+        let mut affected: HashSet<PathBuf> = self.hops.get(path).into_iter().flatten().cloned().collect();
         if let (Some(parent), Some(name)) = (path.parent(), path.file_name())
             && !is_hidden(name)
             && let Some(folders) = self.folders.get(parent)
         {
-            concerned.extend(folders.iter().map(|folder| folder.join(name)));
+            affected.extend(folders.iter().map(|folder| folder.join(name)));
         }
-        concerned
+        affected
     }
 
-    /// The paths that are, or lead through, a folder from this path down.
+    /// The paths that resolve to, or through, a directory at or under this path.
     pub(super) fn within(&self, path: &Path) -> HashSet<PathBuf> {
         let folders = self.folders.iter().filter(|(real, _)| real.starts_with(path));
         let hops =

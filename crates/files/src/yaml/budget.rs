@@ -1,16 +1,16 @@
-//! What aliases and merge keys may add to one file.
+//! Limits how much aliases and merge keys may expand a file.
 
-use super::{Fault, Place};
+use super::{Location, ParseError};
 use crate::limits::{ALIAS_BYTES, ALIAS_NODES, FILE_BYTES_PER_ALIAS_NODE};
 use portcullis_api::diagnostic::grouped;
 
-/// The size of a node with all below it, aliases expanded. Keys count as nodes.
+/// The size of a subtree, with aliases expanded. Keys count as nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Size {
     pub(super) nodes: usize,
-    /// Of the text of scalars.
+    /// The bytes of text in its scalars.
     pub(super) bytes: usize,
-    /// Further nodes that an alias to it is charged, for the defaults that fill its empty mappings.
+    /// Extra nodes charged to an alias, for the defaults that will fill its empty mappings.
     pub(super) defaults: usize,
 }
 
@@ -22,14 +22,15 @@ impl std::ops::AddAssign for Size {
     }
 }
 
-/// One budget for all documents of a file: a budget for each would let a file repeat the largest expansion at will.
+/// One budget for all documents of a file. With one per document, a file could repeat the largest expansion at
+/// will.
 pub(super) struct Budget {
     limit: Size,
     spent: Size,
 }
 
 impl Budget {
-    /// The budget of a text of this many bytes.
+    /// The budget for a text of this many bytes.
     pub(super) fn of_text(bytes: usize) -> Self {
         let limit = Size {
             nodes: ALIAS_NODES + bytes / FILE_BYTES_PER_ALIAS_NODE,
@@ -40,7 +41,7 @@ impl Budget {
     }
 
     /// Charges an expansion.
-    pub(super) fn spend(&mut self, size: Size, place: Place) -> Result<(), Fault> {
+    pub(super) fn spend(&mut self, size: Size, location: Location) -> Result<(), ParseError> {
         self.spent += Size { nodes: size.nodes.saturating_add(size.defaults), ..size };
         if !self.is_exhausted() {
             return Ok(());
@@ -50,11 +51,12 @@ impl Budget {
         } else {
             format!("{} bytes", grouped(self.limit.bytes))
         };
-        let fault = Fault::new(place, format!("aliases and merge keys add more than {limit} to this file"));
-        Err(fault.with_hint("use fewer or smaller aliases, or split the file"))
+        let parse_error =
+            ParseError::new(location, format!("aliases and merge keys add more than {limit} to this file"));
+        Err(parse_error.with_hint("use fewer or smaller aliases, or split the file"))
     }
 
-    /// Whether the rest of the file is not to be read.
+    /// Whether the budget is exceeded, so that the rest of the file is skipped.
     pub(super) fn is_exhausted(&self) -> bool {
         self.spent.nodes > self.limit.nodes || self.spent.bytes > self.limit.bytes
     }

@@ -1,4 +1,4 @@
-//! A node as JSON, the form in which admission judges objects.
+//! Converts nodes to JSON for admission.
 
 use super::number::Number;
 use super::scalar::Resolved;
@@ -25,7 +25,7 @@ impl Node {
 impl Scalar {
     fn to_json(&self) -> Value {
         match self.value {
-            // A value that is not finite is a fault of its document, found when it was composed.
+            // A non-finite number was already reported as an error when the document was composed.
             Resolved::Null | Resolved::NotFinite => Value::Null,
             Resolved::Bool(value) => value.into(),
             Resolved::Number(Number::Signed(value)) => value.into(),

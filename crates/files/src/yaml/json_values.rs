@@ -1,18 +1,17 @@
-//! JSON values one after the other, as `jq` and `kubectl` write and `kubectl` reads them. To YAML that is no
-//! stream of documents.
+//! Concatenated JSON values, which `jq` and `kubectl` write and `kubectl` reads. They are not a valid YAML stream.
 
-use super::Place;
+use super::Location;
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 
-/// The values of a text that is nothing but two or more JSON objects, each with the place where it begins.
-pub(super) fn split(text: &str) -> Option<Vec<(&str, Place)>> {
+/// If a text consists of two or more JSON objects, returns each with its start location.
+pub(super) fn split(text: &str) -> Option<Vec<(&str, Location)>> {
     if !text.trim_start().starts_with('{') {
         return None;
     }
     let mut values = Vec::new();
     let mut stream = Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    let (mut begin, mut start) = (0, Place::START);
+    let (mut begin, mut start) = (0, Location::START);
     while let Some(value) = stream.next() {
         value.ok()?;
         let end = stream.byte_offset();
@@ -24,11 +23,11 @@ pub(super) fn split(text: &str) -> Option<Vec<(&str, Place)>> {
     (values.len() > 1).then_some(values)
 }
 
-impl Place {
+impl Location {
     /// The beginning of a file.
     pub(crate) const START: Self = Self { line: 1, column: 1 };
 
-    /// The place after some text that begins here.
+    /// The location after a text that starts here.
     pub(crate) fn after(self, text: &str) -> Self {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let columns = |line: &str| number(line.chars().count());
@@ -41,7 +40,7 @@ impl Place {
         }
     }
 
-    /// A place within some text, when that text begins at `start`.
+    /// Converts a location within a text that starts at `start` into one within the file.
     pub(super) fn from(self, start: Self) -> Self {
         let column = if self.line == 1 { start.column + self.column - 1 } else { self.column };
         Self { line: start.line + self.line - 1, column }

@@ -1,8 +1,8 @@
-//! Keys: what they are as text, merge keys, and that none is there twice.
+//! Mapping keys: conversion to strings, merge keys and duplicate detection.
 
 use super::number::Number;
 use super::scalar::Resolved;
-use super::{Content, Entry, Fault, Node, Place, Scalar};
+use super::{Content, Entry, Location, Node, ParseError, Scalar};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry as Slot;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ pub(super) const MERGE: &str = "<<";
 
 pub(super) struct Key {
     pub(super) node: Node,
-    /// It is `<<`, unquoted and untagged.
+    /// Whether it is `<<`, unquoted and untagged.
     pub(super) merge: bool,
 }
 
@@ -23,19 +23,21 @@ pub(super) struct Pair {
 
 /// The entries of a mapping whose pairs were written in this order.
 ///
-/// As in kubectl's parser a merged value wins over what stands before its `<<` and loses to what stands
-/// after it; a key written twice by hand is a fault.
-pub(super) fn entries(pairs: Vec<Pair>, faults: &mut Vec<Fault>) -> Vec<Entry> {
+/// As in kubectl's parser, a merged value overrides keys before its `<<` and is overridden by keys after it. A key
+/// that is written twice is an error.
+pub(super) fn entries(pairs: Vec<Pair>, parse_errors: &mut Vec<ParseError>) -> Vec<Entry> {
     let mut mapping = Mapping::default();
     for Pair { key, value } in pairs {
         if key.merge {
-            mapping.merge(value, faults);
+            mapping.merge(value, parse_errors);
         } else {
             match text(&key.node) {
-                Ok(name) => mapping.written(Entry { key: name, place: key.node.place, value }, faults),
+                Ok(name) => {
+                    mapping.written(Entry { key: name, location: key.node.location, value }, parse_errors)
+                }
                 Err((message, hint)) => {
                     let hint = hint.map(str::to_owned);
-                    faults.push(Fault { hint, ..Fault::new(key.node.place, message) });
+                    parse_errors.push(ParseError { hint, ..ParseError::new(key.node.location, message) });
                 }
             }
         }
@@ -43,7 +45,7 @@ pub(super) fn entries(pairs: Vec<Pair>, faults: &mut Vec<Fault>) -> Vec<Entry> {
     mapping.entries
 }
 
-/// The entries that the merge keys among these pairs copy.
+/// The number of entries that the merge keys among these pairs copy.
 pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
     let of_mapping = |node: &Node| match &node.content {
         Content::Mapping(entries) => entries.len(),
@@ -56,49 +58,49 @@ pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
     pairs.iter().filter(|pair| pair.key.merge).map(of_pair).sum()
 }
 
-/// What files that were written one behind the other lack.
+/// The hint for files that were concatenated without a separator.
 const NEXT_DOCUMENT: &str = "remove one of them, or write --- before it if another object begins here";
 
 #[derive(Default)]
 struct Mapping {
     entries: Vec<Entry>,
-    /// Where each key is in `entries`, and where it was written in this mapping itself.
-    index: HashMap<Rc<str>, (usize, Option<Place>)>,
+    /// Each key's index in `entries`, and its location if it was written in this mapping itself.
+    index: HashMap<Rc<str>, (usize, Option<Location>)>,
 }
 
 impl Mapping {
-    fn written(&mut self, entry: Entry, faults: &mut Vec<Fault>) {
-        let place = entry.place;
+    fn written(&mut self, entry: Entry, parse_errors: &mut Vec<ParseError>) {
+        let location = entry.location;
         match self.index.entry(entry.key.clone()) {
             Slot::Occupied(mut slot) => {
                 if let (_, Some(first)) = slot.get() {
                     let message = format!("the key {:?} is already set at {first}", entry.key);
                     let hint = (&*entry.key == "apiVersion").then(|| NEXT_DOCUMENT.to_owned());
-                    faults.push(Fault { hint, ..Fault::new(place, message) });
+                    parse_errors.push(ParseError { hint, ..ParseError::new(location, message) });
                     return;
                 }
-                slot.get_mut().1 = Some(place);
+                slot.get_mut().1 = Some(location);
                 replace(&mut self.entries, slot.get().0, entry);
             }
             Slot::Vacant(slot) => {
-                slot.insert((self.entries.len(), Some(place)));
+                slot.insert((self.entries.len(), Some(location)));
                 self.entries.push(entry);
             }
         }
     }
 
-    fn merge(&mut self, value: Node, faults: &mut Vec<Fault>) {
+    fn merge(&mut self, value: Node, parse_errors: &mut Vec<ParseError>) {
         match value.content {
             Content::Mapping(entries) => self.merged(&entries),
             Content::Sequence(items) => {
                 for item in items.iter().rev() {
                     match &item.content {
-                        Content::Mapping(entries) => self.merged(entries), // the earlier wins
-                        _ => faults.push(Fault::new(item.place, NO_MAPPING)),
+                        Content::Mapping(entries) => self.merged(entries), // the earlier mapping wins
+                        _ => parse_errors.push(ParseError::new(item.location, NO_MAPPING)),
                     }
                 }
             }
-            Content::Scalar(_) => faults.push(Fault::new(value.place, NO_MAPPING)),
+            Content::Scalar(_) => parse_errors.push(ParseError::new(value.location, NO_MAPPING)),
         }
     }
 
@@ -123,7 +125,7 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
     }
 }
 
-/// A key as JSON has it: text, though YAML may mean a boolean (`on:` is `true`) or a number.
+/// A key as a JSON string, even if YAML resolves it to a boolean (`on:` is `true`) or a number.
 fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
         return Err(("a key must be a scalar".into(), Some(TEMPLATE)));
@@ -137,7 +139,7 @@ fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
             Err((format!("{text} is too large a number for a key"), None))
         }
         Resolved::Null => Err(("a key must not be null".into(), None)),
-        Resolved::NotFinite => Ok(text.to_lowercase().into()), // a fault already
+        Resolved::NotFinite => Ok(text.to_lowercase().into()), // already reported
     }
 }
 

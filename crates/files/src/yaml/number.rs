@@ -1,4 +1,4 @@
-//! Numbers of plain scalars, read as Go's `strconv` reads them for go-yaml.
+//! Parses the numbers in plain scalars as Go's `strconv` does for go-yaml.
 
 /// A number as JSON will carry it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -52,7 +52,7 @@ fn float(text: &str) -> Option<Number> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let starts_well =
         unsigned.strip_prefix('.').unwrap_or(unsigned).starts_with(|c: char| c.is_ascii_digit());
-    // What Rust reads beyond the pattern are words (`inf`, `nan`), which do not start with a digit.
+    // Beyond the pattern, Rust accepts only words (`inf`, `nan`), which do not start with a digit.
     let value: f64 = if starts_well { text.parse().ok()? } else { return None };
     value.is_finite().then_some(Number::Float(value))
 }

@@ -1,4 +1,4 @@
-//! What a scalar means: the YAML 1.1 resolution of go-yaml v2, which kubectl uses.
+//! Scalar resolution: the YAML 1.1 rules of go-yaml v2, which kubectl uses.
 //!
 //! A plain `y`, `on` or `no` is a boolean, `~` is null, `017` is fifteen; timestamps stay text, sexagesimal
 //! numbers are text. Quoted and block scalars are text unless a tag says otherwise.
@@ -8,14 +8,14 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use std::borrow::Cow;
 use std::rc::Rc;
 
-/// A scalar: its meaning, and the text it was written as.
+/// A scalar's resolved value and its original text.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Scalar {
     pub(crate) text: Rc<str>,
     pub(crate) value: Resolved,
 }
 
-/// The meaning of a scalar.
+/// The resolved value of a scalar.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Resolved {
     Null,
@@ -23,7 +23,7 @@ pub(crate) enum Resolved {
     Number(Number),
     /// `.nan` or an infinity, which JSON, and so an API server, cannot hold.
     NotFinite,
-    /// The scalar's own text.
+    /// A string, whose value is the scalar's text.
     Text,
 }
 
@@ -46,7 +46,7 @@ pub(crate) enum Tag<'a> {
     Other,
 }
 
-/// The meaning of a scalar under its tag; `plain` says that it is neither quoted nor a block.
+/// Resolves a scalar according to its tag. `plain` means that it is neither quoted nor a block.
 pub(crate) fn resolve(text: Cow<'_, str>, tag: Option<Tag<'_>>, plain: bool) -> Result<Scalar, String> {
     let value = match tag {
         None if plain => implicit(&text),
@@ -67,12 +67,12 @@ fn tagged(text: &str, name: &str) -> Result<Resolved, String> {
         ("int", Resolved::Number(number)) => !matches!(number, Number::Float(_)),
         ("float", Resolved::Number(_) | Resolved::NotFinite) => true,
         ("bool" | "null" | "int" | "float", _) => false,
-        _ => return Ok(Resolved::Text), // !!timestamp and tags nobody defined
+        _ => return Ok(Resolved::Text), // !!timestamp and undefined tags
     };
     if fits { Ok(value) } else { Err(format!("{text:?} is not a !!{name}")) }
 }
 
-/// The meaning of a plain scalar without a tag.
+/// Resolves a plain scalar without a tag.
 fn implicit(text: &str) -> Resolved {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Resolved::Null,

@@ -1,16 +1,16 @@
-//! What kubectl makes of a text: the expected values are what `sigs.k8s.io/yaml` v1.6.0 answers.
+//! Compatibility with kubectl. The expected values are those of `sigs.k8s.io/yaml` v1.6.0.
 
 use super::parse;
 use crate::limits::MAX_DEPTH;
 use proptest::prelude::*;
 
-/// The documents as JSON; faults as `line:column: message`.
+/// The documents as JSON, and errors as `line:column: message`.
 fn read(text: &str) -> Vec<String> {
     let documents = documents(text).into_iter().map(|document| match document {
         Ok(node) => node.to_json().to_string(),
         Err(damaged) => {
-            let faults = damaged.faults.iter().map(|f| format!("{}: {}", f.place, f.message));
-            faults.collect::<Vec<_>>().join("; ")
+            let parse_errors = damaged.parse_errors.iter().map(|f| format!("{}: {}", f.location, f.message));
+            parse_errors.collect::<Vec<_>>().join("; ")
         }
     });
     documents.collect()
@@ -95,7 +95,7 @@ fn numbers_are_read_as_go_reads_them() {
 }
 
 #[test]
-fn quotes_blocks_and_tags_decide_over_the_text() {
+fn quotes_blocks_and_tags_override_implicit_resolution() {
     assert_reads(&[
         ("a: \"on\"", r#"{"a":"on"}"#),
         ("a: '1'", r#"{"a":"1"}"#),
@@ -140,7 +140,7 @@ fn keys_become_text() {
 }
 
 #[test]
-fn a_key_set_twice_names_both_places() {
+fn a_duplicate_key_reports_both_locations() {
     assert_reads(&[
         (
             "a: 1\nb:\n  c: 1\n  c: 2\na: 2",
@@ -165,7 +165,7 @@ fn anchors_aliases_and_merge_keys_work() {
         ("<<: {a: 1}\na: 2\na: 3", "3:1: the key \"a\" is already set at 2:1"),
         ("<<: 1", "1:5: the merge key << takes a mapping, or a list of mappings"),
         ("<<: [1]", "1:6: the merge key << takes a mapping, or a list of mappings"),
-        ("a: &x [*x]", "1:8: the alias lies within the anchor it names"),
+        ("a: &x [*x]", "1:8: the alias refers to an anchor that contains it"),
     ]);
     assert_reads(&[(
         "a: *x\nb: *x",
@@ -206,7 +206,7 @@ fn json_is_read_too() {
 }
 
 #[test]
-fn what_explodes_is_refused() {
+fn excessive_expansion_and_nesting_are_rejected() {
     let mut laughs = String::from("a0: &a0 [x]\n");
     for level in 1..12 {
         let previous = format!("*a{},", level - 1).repeat(10);
@@ -221,19 +221,18 @@ fn what_explodes_is_refused() {
     assert_eq!(read(&nested(MAX_DEPTH)), [nested(MAX_DEPTH)]);
     assert_eq!(read(&nested(MAX_DEPTH + 1)), ["1:101: nested more than 100 levels deep"]);
     let unclosed = "[".repeat(1_000_000);
-    assert_eq!(read(&unclosed).len(), 1, "an end to it is found");
+    assert_eq!(read(&unclosed).len(), 1, "parsing terminates");
 }
 
 proptest! {
     /// No text makes the reader panic, and what it reads is JSON.
     #[test]
-    fn any_text_is_read_or_refused(text in "(?s)([a-c:\\-?&*!<>|'\"{}\\[\\], \n\t#%@`~0-9.]|---\n|\\PC){0,60}") {
+    fn no_text_causes_a_panic(text in "(?s)([a-c:\\-?&*!<>|'\"{}\\[\\], \n\t#%@`~0-9.]|---\n|\\PC){0,60}") {
         read(&text);
     }
 
-    /// JSON means itself.
     #[test]
-    fn json_means_itself(value in json()) {
+    fn json_round_trips(value in json()) {
         let text = value.to_string();
         let read = documents(&text);
         if value.is_null() {

@@ -1,6 +1,6 @@
-//! Small inputs that would cost much are rejected at a stated budget, and large honest ones are read.
+//! Small but expensive inputs are rejected at a stated limit, and large legitimate ones are read.
 
-use crate::folder::{Folder, Followed, map, said, said_of};
+use crate::folder::{Folder, Watched, diagnostic_lines, diagnostics_of, map};
 use portcullis_files::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FOLDERS, MAX_OBJECT_NODES};
 use portcullis_files::{load, read};
 use std::path::Path;
@@ -36,7 +36,7 @@ fn past_alias_nodes(text: &str) -> String {
 }
 
 #[test]
-fn the_budget_for_aliased_nodes_is_of_the_file_and_not_of_each_document() {
+fn the_alias_node_budget_is_per_file_not_per_document() {
     let nested =
         ["a", "b", "c", "d", "e"].iter().fold("x".to_owned(), |inner, name| repeated(name, &inner, 12));
     let one = |index| config_map(index, &format!("x: {nested}"));
@@ -46,7 +46,7 @@ fn the_budget_for_aliased_nodes_is_of_the_file_and_not_of_each_document() {
 }
 
 #[test]
-fn the_budget_for_aliased_text_is_of_the_file_too() {
+fn the_alias_text_budget_is_per_file_too() {
     let aliases: String = (0..100).map(|key| format!("  k{key}: *a\n")).collect();
     let one = |index| config_map(index, &format!("data:\n  a: &a {}\n{aliases}", "x".repeat(20_000)));
     assert_eq!(read(Path::new("a.yaml"), documents(4, one).as_bytes()).objects.len(), 5);
@@ -57,7 +57,7 @@ fn the_budget_for_aliased_text_is_of_the_file_too() {
 }
 
 #[test]
-fn merge_keys_within_each_other_are_charged_without_any_alias() {
+fn nested_merge_keys_are_charged_without_any_alias() {
     let keys: String = (0..10_000).map(|key| format!("k{key}: 1,")).collect();
     let text = format!("{}{{{keys}}}{}", "{<<: ".repeat(90), "}".repeat(90));
     assert_eq!(rejection(&text), past_alias_nodes(&text));
@@ -99,21 +99,21 @@ fn the_diagnostics_of_a_file_are_capped_and_no_rejected_object_passes() {
         "error[PC0208]: and 4,000 more: a text of the wrong form"
     );
 
-    let duplicates = said_of("a.yaml", documents(1_001, |_| map("a", "1")).as_bytes());
+    let duplicates = diagnostics_of("a.yaml", documents(1_001, |_| map("a", "1")).as_bytes());
     assert_eq!(duplicates[200..], ["1006:1 PC0106 and 800 more: an object that is defined twice"]);
-    let faults = said_of("a.yaml", "a: 1\n".repeat(1_001).as_bytes());
-    assert_eq!(faults[200..], ["202:1 PC0104 and 800 more: YAML that cannot be read"]);
+    let faults = diagnostics_of("a.yaml", "a: 1\n".repeat(1_001).as_bytes());
+    assert_eq!(faults[200..], ["202:1 PC0104 and 800 more: invalid YAML"]);
 }
 
 #[test]
-fn rejected_objects_have_a_budget_together() {
+fn rejected_objects_share_a_budget() {
     let one = |index| config_map(index, &format!("data: [{}]", "1,".repeat(80_000)));
     let expected = "PC0109 the rejected objects up to here have more than 200,000 nodes; reading stops";
     assert_eq!(rejection(&documents(4, one)), expected);
 }
 
 #[test]
-fn a_flat_list_ends_at_the_nodes_of_one_object() {
+fn a_flat_list_is_limited_to_the_nodes_of_one_object() {
     let (scalars, mappings) = ("a,".repeat(MAX_OBJECT_NODES), "{},".repeat(MAX_OBJECT_NODES));
     for text in [
         format!("[{scalars}]"),
@@ -136,7 +136,7 @@ fn a_list_may_have_more_nodes_than_an_object_and_a_large_file_more_aliases() {
     assert_eq!((loaded.diagnostics, loaded.objects.len()), (vec![], 10_001));
 }
 
-/// Folders 0 to 30, each with two links to the next: a billion paths to the last.
+/// Directories 0 to 30, each with two symlinks to the next: a billion paths to the last.
 fn diamond() -> Folder {
     let folder = Folder::with(&[("30/a.yaml", &map("a", "1")), ("30/broken.yaml", "kind: [")]);
     for level in 0..30 {
@@ -154,7 +154,7 @@ fn a_folder_is_visited_once_and_by_its_own_path_if_it_has_one() {
     let broken = "broken.yaml:1:7 PC0104 not YAML: unclosed bracket '['";
     for (root, path) in [("", "30/".to_owned()), ("0", format!("0/{}", "a/".repeat(30)))] {
         let loaded = load(&[folder.path(root)]);
-        assert_eq!(said(&folder, &loaded.diagnostics), [format!("{path}{broken}")]);
+        assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [format!("{path}{broken}")]);
         assert_eq!(loaded.objects.len(), 2);
     }
 }
@@ -163,19 +163,23 @@ fn a_folder_is_visited_once_and_by_its_own_path_if_it_has_one() {
 async fn another_link_takes_over_when_the_one_that_was_followed_goes() {
     let folder = diamond();
     let root = folder.path("0");
-    let mut followed = Followed::paths(folder, &[root]);
-    followed.folder.remove("7/a");
-    followed.update().await;
-    assert_eq!(followed.maps(), ["a=1"]);
-    assert!(followed.said()[0].starts_with("0/a/a/a/a/a/a/a/b/a/"), "{:?}", followed.said());
-    followed.folder.replace("30/a.yaml", &map("a", "2"));
-    followed.until(&["a=2"]).await;
-    followed.folder.remove("7/b");
-    followed.until(&[]).await;
+    let mut watched = Watched::paths(folder, &[root]);
+    watched.folder.remove("7/a");
+    watched.update().await;
+    assert_eq!(watched.maps(), ["a=1"]);
+    assert!(
+        watched.diagnostic_lines()[0].starts_with("0/a/a/a/a/a/a/a/b/a/"),
+        "{:?}",
+        watched.diagnostic_lines()
+    );
+    watched.folder.replace("30/a.yaml", &map("a", "2"));
+    watched.until(&["a=2"]).await;
+    watched.folder.remove("7/b");
+    watched.until(&[]).await;
 }
 
 #[test]
-fn what_is_not_read_is_named() {
+fn skipped_entries_are_reported() {
     let (deepest, deeper) = ("d/".repeat(MAX_FOLDERS - 1), "d/".repeat(MAX_FOLDERS));
     let folder = Folder::with(&[
         (&format!("{deepest}a.yaml"), &map("a", "1")),
@@ -188,10 +192,10 @@ fn what_is_not_read_is_named() {
     let loaded = load(&[folder.0.path().to_owned()]);
     assert_eq!(loaded.objects.len(), 2);
     assert_eq!(
-        said(&folder, &loaded.diagnostics),
+        diagnostic_lines(&folder, &loaded.diagnostics),
         [
-            &format!("{deepest}d:1:1 PC0110 more than 64 folders deep, and not read"),
-            "policies:1:1 PC0111 a link that leads nowhere",
+            &format!("{deepest}d:1:1 PC0110 more than 64 directories deep; skipped"),
+            "policies:1:1 PC0111 a dangling symlink",
             "route.yaml.j2:1:1 PC0122 not read: its name is that of a template",
             "socket.yaml:1:1 PC0111 a pipe, socket or device, which is not read",
         ]

@@ -1,6 +1,6 @@
-//! Files as editors, shells and web pages leave them.
+//! Encodings and stray characters from editors, shells and web pages.
 
-use crate::folder::{Folder, map, said_of};
+use crate::folder::{Folder, diagnostics_of, map};
 use portcullis_files::{load, read};
 use std::path::Path;
 
@@ -30,7 +30,7 @@ fn utf16_byte_order_marks_and_crlf_change_nothing() {
 }
 
 #[test]
-fn json_objects_follow_each_other_behind_byte_order_marks() {
+fn concatenated_json_objects_may_each_have_a_byte_order_mark() {
     let one = |name| {
         format!(
             "\u{feff}{{\"apiVersion\": \"v1\", \"kind\": \"Namespace\", \"metadata\": {{\"name\": \"{name}\"}}}}\r\n"
@@ -41,7 +41,7 @@ fn json_objects_follow_each_other_behind_byte_order_marks() {
 }
 
 #[test]
-fn what_cannot_be_decoded_is_named() {
+fn decoding_errors_name_their_cause() {
     let cases: [(&[u8], &str); 7] = [
         (b"a\0:\0 \0b\0", "1:1 PC0103 the file seems to be UTF-16 without a byte order mark"),
         (b"\xff\xfe\0\0a\0\0\0", "1:1 PC0103 the file is UTF-32"),
@@ -52,7 +52,7 @@ fn what_cannot_be_decoded_is_named() {
         (b"a: \x1b", "1:4 PC0104 a control character (U+001B), which YAML does not allow"),
     ];
     for (bytes, expected) in cases {
-        assert_eq!(said_of("a.yaml", bytes), [expected]);
+        assert_eq!(diagnostics_of("a.yaml", bytes), [expected]);
     }
 }
 
@@ -84,12 +84,12 @@ fn an_invisible_character_is_named_and_rejects_its_object() {
     ];
     for (written, pasted, expected) in cases {
         let text = route.replace(written, pasted);
-        let said = said_of("a.yaml", text.as_bytes());
-        assert!(matches!(&said[..], [only] if only.ends_with(expected)), "{said:?}");
+        let diagnostic_lines = diagnostics_of("a.yaml", text.as_bytes());
+        assert!(matches!(&diagnostic_lines[..], [only] if only.ends_with(expected)), "{diagnostic_lines:?}");
         assert_eq!(read(Path::new("a.yaml"), text.as_bytes()).objects, []);
     }
     let as_text = map("a", "1").replace('1', "1\u{a0}km").replacen("1\u{a0}km", "1", 1);
-    assert_eq!(said_of("a.yaml", format!("# a\u{a0}comment\n{as_text}").as_bytes()), [""; 0]);
+    assert_eq!(diagnostics_of("a.yaml", format!("# a\u{a0}comment\n{as_text}").as_bytes()), [""; 0]);
 }
 
 #[test]

@@ -1,12 +1,12 @@
-//! However files change, following them ends where reading them afresh begins.
+//! However files change, watching them converges on the result of a fresh load.
 
-use crate::folder::{Folder, Followed, map};
+use crate::folder::{Folder, Watched, map};
 use portcullis_files::load;
 use proptest::prelude::*;
 use std::fs;
 use std::path::Path;
 
-/// A change to the folder. Paths that a change needs and lacks make it one that does nothing.
+/// A change to the directory. It does nothing if a path that it needs is missing.
 #[derive(Clone, Debug)]
 enum Edit {
     Write(String, String),
@@ -37,7 +37,7 @@ fn edit() -> impl Strategy<Value = Edit> {
     ]
 }
 
-/// Makes a change as far as it can be made.
+/// Applies a change as far as possible.
 fn make(root: &Path, edit: &Edit) -> std::io::Result<()> {
     let inside = |name: &str| if name.is_empty() { None } else { Some(root.join(name)) };
     match edit {
@@ -70,39 +70,39 @@ fn make(root: &Path, edit: &Edit) -> std::io::Result<()> {
     }
 }
 
-/// All that reading the folder afresh gives.
-fn afresh(folder: &Folder) -> (Vec<String>, Vec<String>) {
+/// The result of a fresh load.
+fn fresh_load(folder: &Folder) -> (Vec<String>, Vec<String>) {
     let loaded = load(&[folder.0.path().to_owned()]);
     let mut store = portcullis_store::Store::new();
     store.apply(loaded.objects.into_iter().map(portcullis_store::Change::Put));
-    (crate::folder::maps(&store), crate::folder::said(folder, &loaded.diagnostics))
+    (crate::folder::maps(&store), crate::folder::diagnostic_lines(folder, &loaded.diagnostics))
 }
 
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(24),
-        max_shrink_iters: 64, // one that fails waits
+        max_shrink_iters: 64, // each failing case waits for a timeout
         failure_persistence: None,
         ..ProptestConfig::default()
     })]
 
-    /// Batches of changes, each followed to its end, the last state compared with a fresh reading.
+    /// After each batch of changes, the watched state must converge on a fresh load.
     #[test]
-    fn following_equals_reading_afresh(batches in prop::collection::vec(prop::collection::vec(edit(), 1..6), 1..6)) {
+    fn watching_equals_a_fresh_load(batches in prop::collection::vec(prop::collection::vec(edit(), 1..6), 1..6)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let mut followed = Followed::new(Folder::with(&[("a.yaml", &map("p", "0")), ("d/b.yaml", &map("q", "0"))]));
+        let mut watched = Watched::new(Folder::with(&[("a.yaml", &map("p", "0")), ("d/b.yaml", &map("q", "0"))]));
         for batch in batches {
             for edit in &batch {
-                // An edit that cannot be made (a folder in the way) is none.
-                let _ = make(followed.folder.0.path(), edit);
+                // An edit that fails (a directory is in the way) is skipped.
+                let _ = make(watched.folder.0.path(), edit);
             }
-            let expected = afresh(&followed.folder);
-            if expected.1.iter().any(|said| said.contains("PC0101")) {
-                return Ok(()); // a link that leads nowhere keeps what it led to, which reading afresh cannot know
+            let expected = fresh_load(&watched.folder);
+            if expected.1.iter().any(|diagnostic_lines| diagnostic_lines.contains("PC0101")) {
+                return Ok(()); // a dangling symlink keeps its last good contents, which a fresh load cannot know
             }
             runtime.block_on(async {
-                while (followed.maps(), followed.said()) != expected {
-                    followed.update().await;
+                while (watched.maps(), watched.diagnostic_lines()) != expected {
+                    watched.update().await;
                 }
             });
         }

@@ -1,14 +1,14 @@
-//! A folder of resources to change, and the state that following it leads to.
+//! A temporary directory of manifests, and the state that results from watching it.
 
 use portcullis_api::Diagnostic;
-use portcullis_files::{Sources, Watcher, watch};
+use portcullis_files::{SourceMap, Watcher, watch};
 use portcullis_store::{Change, Kind, Object, ObjectKey, Store};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// A temporary folder.
+/// A temporary directory.
 pub(crate) struct Folder(pub(crate) TempDir);
 
 impl Folder {
@@ -28,14 +28,14 @@ impl Folder {
         self.0.path().join(name)
     }
 
-    /// Writes a file in place, folders on the way included.
+    /// Writes a file in place, creating its parent directories.
     pub(crate) fn write(&self, name: &str, text: &str) {
         let path = self.path(name);
         fs::create_dir_all(path.parent().expect("it is in the folder")).expect("folders can be made");
         fs::write(path, text).expect("the file can be written");
     }
 
-    /// Writes a file beside its place and renames it into it.
+    /// Replaces a file atomically, by renaming a temporary one.
     pub(crate) fn replace(&self, name: &str, text: &str) {
         let beside = format!("{name}.tmp");
         self.write(&beside, text);
@@ -55,28 +55,29 @@ impl Folder {
     }
 }
 
-/// A ConfigMap, whose `v` is easy to look at.
+/// A ConfigMap with one value, `v`.
 pub(crate) fn map(name: &str, value: &str) -> String {
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{v: {value:?}}}\n")
 }
 
-/// Diagnostics as `file:line:column code message`, the folder's own path cut off.
-pub(crate) fn said(folder: &Folder, diagnostics: &[Diagnostic]) -> Vec<String> {
+/// Diagnostics as `file:line:column code message`, relative to the directory.
+pub(crate) fn diagnostic_lines(folder: &Folder, diagnostics: &[Diagnostic]) -> Vec<String> {
     let prefix = format!("{}/", folder.0.path().display());
-    let said = diagnostics.iter().map(|diagnostic| {
+    let diagnostic_lines = diagnostics.iter().map(|diagnostic| {
         let position = diagnostic.position.as_ref().map(ToString::to_string).unwrap_or_default();
         format!("{position} {} {}", diagnostic.rule.code, diagnostic.message).replace(&prefix, "")
     });
-    said.collect()
+    diagnostic_lines.collect()
 }
 
 /// The diagnostics of one file of this name, as `line:column code message`.
-pub(crate) fn said_of(name: &str, bytes: &[u8]) -> Vec<String> {
-    let said = portcullis_files::read(Path::new(name), bytes).diagnostics.into_iter().map(|diagnostic| {
-        let position = diagnostic.position.expect("it has a place");
-        format!("{}:{} {} {}", position.line, position.column, diagnostic.rule.code, diagnostic.message)
-    });
-    said.collect()
+pub(crate) fn diagnostics_of(name: &str, bytes: &[u8]) -> Vec<String> {
+    let diagnostic_lines =
+        portcullis_files::read(Path::new(name), bytes).diagnostics.into_iter().map(|diagnostic| {
+            let position = diagnostic.position.expect("it has a place");
+            format!("{}:{} {} {}", position.line, position.column, diagnostic.rule.code, diagnostic.message)
+        });
+    diagnostic_lines.collect()
 }
 
 /// The values of all ConfigMaps, as `name=value`.
@@ -91,16 +92,16 @@ pub(crate) fn maps(store: &Store) -> Vec<String> {
     maps.collect()
 }
 
-/// A folder that is followed.
-pub(crate) struct Followed {
+/// A watched directory.
+pub(crate) struct Watched {
     pub(crate) folder: Folder,
     pub(crate) store: Store,
     pub(crate) diagnostics: Vec<Diagnostic>,
-    pub(crate) sources: Sources,
+    pub(crate) sources: SourceMap,
     watcher: Watcher,
 }
 
-impl Followed {
+impl Watched {
     pub(crate) fn new(folder: Folder) -> Self {
         let path = folder.0.path().to_owned();
         Self::paths(folder, &[path])
@@ -117,15 +118,15 @@ impl Followed {
         maps(&self.store)
     }
 
-    pub(crate) fn said(&self) -> Vec<String> {
-        said(&self.folder, &self.diagnostics)
+    pub(crate) fn diagnostic_lines(&self) -> Vec<String> {
+        diagnostic_lines(&self.folder, &self.diagnostics)
     }
 
     pub(crate) fn has(&self, kind: Kind, namespace: &str, name: &str) -> bool {
         self.store.get(&ObjectKey::new(kind, namespace, name)).is_some()
     }
 
-    /// Takes the next update.
+    /// Applies the next update.
     pub(crate) async fn update(&mut self) {
         let update = tokio::time::timeout(Duration::from_secs(5), self.watcher.next()).await;
         let update = update.expect("an update within five seconds").expect("the watcher lives");
@@ -133,7 +134,7 @@ impl Followed {
         self.diagnostics = update.diagnostics;
     }
 
-    /// Takes updates until the ConfigMaps are these; each state on the way is given to `passing`.
+    /// Applies updates until the ConfigMaps are these, calling `passing` with each intermediate state.
     pub(crate) async fn until_passing(&mut self, maps: &[&str], mut passing: impl FnMut(&Self)) {
         while self.maps() != maps {
             passing(self);
@@ -141,7 +142,7 @@ impl Followed {
         }
     }
 
-    /// Takes updates until the ConfigMaps are these.
+    /// Applies updates until the ConfigMaps are these.
     pub(crate) async fn until(&mut self, maps: &[&str]) {
         self.until_passing(maps, |_| {}).await;
     }

@@ -1,10 +1,10 @@
-//! Whatever bytes a file holds.
+//! Arbitrary bytes as input.
 
 use portcullis_files::read;
 use proptest::prelude::*;
 use std::path::Path;
 
-/// Bytes that are nearly resources: pieces of YAML, of objects, and of neither.
+/// Near-manifests: fragments of YAML and of objects, mixed with noise.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
     let pieces = vec![
         "apiVersion: v1\n",
@@ -63,9 +63,9 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    /// No bytes make reading panic, and every finding lies within the text.
+    /// No input causes a panic, and every diagnostic lies within the text.
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in bytes()) {
+    fn any_bytes_are_read_or_rejected(bytes in bytes()) {
         let loaded = read(Path::new("hostile.yaml"), &bytes);
         let lines = bytes.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count() + 1;
         for diagnostic in &loaded.diagnostics {

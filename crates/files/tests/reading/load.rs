@@ -1,21 +1,21 @@
-//! What is read from files at one time, and what is said about them.
+//! Loading files once: the objects and the diagnostics.
 
-use crate::folder::{Folder, map, said};
+use crate::folder::{Folder, diagnostic_lines, map};
 use portcullis_api::{FieldPath, Severity};
-use portcullis_files::{Loaded, load};
+use portcullis_files::{LoadResult, load};
 use portcullis_store::{Kind, Object, ObjectKey};
 
-fn loaded(folder: &Folder) -> Loaded {
+fn loaded(folder: &Folder) -> LoadResult {
     load(&[folder.0.path().to_owned()])
 }
 
-fn keys(loaded: &Loaded) -> Vec<String> {
+fn keys(loaded: &LoadResult) -> Vec<String> {
     let mut keys: Vec<_> = loaded.objects.iter().map(|object| object.key().to_string()).collect();
     keys.sort();
     keys
 }
 
-fn find<'a>(loaded: &'a Loaded, key: &str) -> &'a Object {
+fn find<'a>(loaded: &'a LoadResult, key: &str) -> &'a Object {
     loaded.objects.iter().find(|object| object.key().to_string() == key).expect("the object is there")
 }
 
@@ -34,7 +34,7 @@ spec:
 ";
 
 #[test]
-fn folders_are_read_to_the_bottom_and_by_extension() {
+fn directories_are_read_recursively_and_filtered_by_extension() {
     let folder = Folder::with(&[
         ("a.yaml", &map("a", "1")),
         ("b.yml", &map("b", "1")),
@@ -52,14 +52,14 @@ fn folders_are_read_to_the_bottom_and_by_extension() {
         ("README.md", "]["),
     ]);
     let loaded = loaded(&folder);
-    assert_eq!(said(&folder, &loaded.diagnostics), [""; 0]);
+    assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     let expected =
         ["ConfigMap/default/a", "ConfigMap/default/b", "ConfigMap/default/c", "ConfigMap/default/d"];
     assert_eq!(keys(&loaded), [&expected[..], &["Namespace/default"]].concat());
 }
 
 #[test]
-fn a_file_that_is_named_is_read_whatever_its_name() {
+fn an_explicitly_given_file_is_read_whatever_its_name() {
     let folder = Folder::with(&[(".odd", &map("a", "1"))]);
     let loaded = load(&[folder.path(".odd")]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
@@ -71,31 +71,31 @@ fn a_config_map_as_kubelet_mounts_it_is_read_once() {
     folder.link("..2026_01", "..data");
     folder.link("..data/a.yaml", "a.yaml");
     let loaded = loaded(&folder);
-    assert_eq!(said(&folder, &loaded.diagnostics), [""; 0]);
+    assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
 }
 
 #[test]
-fn links_in_a_circle_end_and_one_file_by_two_names_is_no_duplicate() {
+fn symlink_loops_terminate_and_one_file_by_two_names_is_no_duplicate() {
     let folder = Folder::with(&[("sub/a.yaml", &map("a", "1"))]);
     folder.link("..", "sub/up");
     folder.link("sub", "again");
     std::fs::hard_link(folder.path("sub/a.yaml"), folder.path("b.yaml")).expect("links work here");
     let loaded = loaded(&folder);
-    assert_eq!(said(&folder, &loaded.diagnostics), [""; 0]);
+    assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
 }
 
 #[test]
-fn roots_within_each_other_are_read_once() {
+fn nested_roots_are_read_once() {
     let folder = Folder::with(&[("sub/a.yaml", &map("a", "1"))]);
     let loaded = load(&[folder.path("sub"), folder.path("sub/a.yaml"), folder.0.path().to_owned()]);
-    assert_eq!(said(&folder, &loaded.diagnostics), [""; 0]);
+    assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
 }
 
 #[test]
-fn lists_and_documents_are_taken_apart() {
+fn lists_and_documents_are_split_into_objects() {
     let list = "\
 kind: List
 apiVersion: v1
@@ -115,7 +115,7 @@ items:
 ";
     let folder = Folder::with(&[("list.yaml", list)]);
     let loaded = loaded(&folder);
-    assert_eq!(said(&folder, &loaded.diagnostics), [""; 0]);
+    assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     let expected = ["ConfigMap/default/a", "ConfigMap/default/b", "Gateway/default/g", "Namespace/default"];
     assert_eq!(keys(&loaded), expected);
 }
@@ -139,7 +139,7 @@ fn files_get_what_an_api_server_would_add() {
 }
 
 #[test]
-fn a_finding_has_the_place_of_its_field() {
+fn a_diagnostic_has_the_position_of_its_field() {
     let text = GATEWAY.replace("port: 80", "port: 0\n    hostnam: x")
         + "---\n"
         + &GATEWAY.replace("  name: web\n", "");
@@ -153,13 +153,13 @@ fn a_finding_has_the_place_of_its_field() {
     let expected = [
         ((10, 11), "spec.listeners[0].port"),
         ((11, 14), "spec.listeners[0].hostnam"),
-        ((16, 1), "metadata.name"), // not written: the place of metadata
+        ((16, 1), "metadata.name"), // absent, so the position of metadata
     ];
     assert_eq!(places, expected.map(|(place, path)| (Some(place), path.to_owned())));
 }
 
 #[test]
-fn the_place_of_any_field_of_an_object_is_known() {
+fn any_field_of_an_object_can_be_located() {
     let folder = Folder::with(&[("g.yaml", GATEWAY)]);
     let loaded = loaded(&folder);
     let key = ObjectKey::new(Kind::Gateway, "edge", "web");
@@ -181,7 +181,7 @@ fn the_place_of_any_field_of_an_object_is_known() {
     assert_eq!(loaded.sources.locate(&ObjectKey::new(Kind::Gateway, "edge", "other"), &spec), None);
 }
 
-/// What a Secret lacks is missing in whichever of its two fields is written.
+/// A missing key is reported at whichever of the two fields is present.
 #[test]
 fn an_entry_of_a_secret_is_found_in_data_and_in_string_data() {
     let secret = |field: &str| {
@@ -196,8 +196,8 @@ fn an_entry_of_a_secret_is_found_in_data_and_in_string_data() {
         .diagnostics
         .iter()
         .map(|d| format!("{} {}", d.position.as_ref().expect("a place"), d.path))
-        .filter(|said| said.contains("data[tls.key]"))
-        .map(|said| said.replace(&format!("{}/", folder.0.path().display()), ""))
+        .filter(|diagnostic_lines| diagnostic_lines.contains("data[tls.key]"))
+        .map(|diagnostic_lines| diagnostic_lines.replace(&format!("{}/", folder.0.path().display()), ""))
         .collect();
     assert_eq!(places, ["a.yaml:5:1 data[tls.key]", "b.yaml:5:1 data[tls.key]"]);
 }
@@ -232,7 +232,7 @@ spec:
 }
 
 #[test]
-fn everything_that_is_wrong_is_said_at_once() {
+fn all_errors_are_reported_at_once() {
     let folder = Folder::with(&[
         ("a.yaml", "a: [1\n"),
         ("b.yaml", "kind: ConfigMap\nkind: Secret\n---\napiVers\n"),
@@ -242,16 +242,16 @@ fn everything_that_is_wrong_is_said_at_once() {
     ]);
     std::fs::write(folder.path("f.yaml"), b"a: b\nc: \xff\n").expect("the file can be written");
     let loaded = loaded(&folder);
-    let said = said(&folder, &loaded.diagnostics);
+    let diagnostic_lines = diagnostic_lines(&folder, &loaded.diagnostics);
     assert_eq!(
-        said,
+        diagnostic_lines,
         [
             "a.yaml:1:4 PC0104 not YAML: unclosed bracket '['",
             "b.yaml:2:1 PC0104 the key \"kind\" is already set at 1:1",
             "b.yaml:4:1 PC0105 a document that is not a mapping",
             "c.yaml:1:1 PC0200 kind is missing",
             "c.yaml:3:1 PC0105 a document that is not a mapping",
-            "e.yaml:2:1 PC0106 ConfigMap/default/same is defined at d.yaml:1:1 already, and that is used",
+            "e.yaml:2:1 PC0106 ConfigMap/default/same is already defined at d.yaml:1:1; the first definition is used",
             "f.yaml:2:4 PC0103 a byte here is not UTF-8",
         ]
     );
@@ -264,7 +264,7 @@ fn everything_that_is_wrong_is_said_at_once() {
 
 /// `cat *.yaml` makes one document of files that do not begin with a separator.
 #[test]
-fn files_one_behind_the_other_lack_a_separator() {
+fn concatenated_files_get_a_hint_about_the_separator() {
     let folder = Folder::with(&[("a.yaml", &[map("a", "1"), map("b", "1")].concat())]);
     let loaded = load(&[folder.path("a.yaml")]);
     let found = loaded.diagnostics.first().expect("keys are set twice");
@@ -273,22 +273,25 @@ fn files_one_behind_the_other_lack_a_separator() {
 }
 
 #[test]
-fn a_path_that_gives_nothing_is_said() {
+fn unreadable_and_empty_paths_are_reported() {
     let folder = Folder::new();
     folder.link("circle.yaml", "circle.yaml");
     folder.link("nowhere", "dangling.yaml");
     let loaded = load(&[folder.0.path().to_owned(), folder.path("none.yaml")]);
-    let said = said(&folder, &loaded.diagnostics);
+    let diagnostic_lines = diagnostic_lines(&folder, &loaded.diagnostics);
     assert_eq!(
-        said[..3],
+        diagnostic_lines[..3],
         [
             "circle.yaml:1:1 PC0101 too many levels of symbolic links",
-            "dangling.yaml:1:1 PC0101 a link that leads nowhere",
-            "none.yaml:1:1 PC0100 no such file or folder"
+            "dangling.yaml:1:1 PC0101 a dangling symlink",
+            "none.yaml:1:1 PC0100 no such file or directory"
         ]
     );
     for link in &loaded.diagnostics[..2] {
         assert_eq!(link.hint(), "correct the link, or remove it");
     }
-    assert!(said[3].ends_with("PC0107 no .yaml, .yml or .json file here"), "{said:?}");
+    assert!(
+        diagnostic_lines[3].ends_with("PC0107 no .yaml, .yml or .json file here"),
+        "{diagnostic_lines:?}"
+    );
 }

@@ -1,4 +1,4 @@
-//! Reading real files, once and again.
+//! Loading and watching real files.
 
 #[cfg(test)]
 mod budgets;

@@ -1,7 +1,7 @@
-//! What a GitOps repository holds beside plain manifests: other tools' YAML, and what must be built, rendered,
-//! substituted or decrypted first.
+//! What a GitOps repository holds besides plain manifests: other tools' YAML, and files that must first be built,
+//! rendered, substituted or decrypted.
 
-use crate::folder::{Folder, Followed, map, said_of};
+use crate::folder::{Folder, Watched, diagnostics_of, map};
 use portcullis_files::{load, read};
 use std::path::Path;
 
@@ -49,7 +49,7 @@ fn other_yaml_is_a_note_and_a_damaged_object_an_error() {
 #[tokio::test]
 async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_and_says_so() {
     let whole = format!("{}---\n{}", map("a", "1"), map("b", "1"));
-    let mut followed = Followed::new(Folder::with(&[("a.yaml", &whole)]));
+    let mut watched = Watched::new(Folder::with(&[("a.yaml", &whole)]));
     let cut = |end: &str| whole[..whole.rfind(end).expect("it is there")].to_owned();
     let lost = "PC0113 this is not a Kubernetes object, and the file has lost ConfigMap/default/";
     let cases = [
@@ -59,14 +59,14 @@ async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_and_says_so()
         ("404: Not Found".to_owned(), format!("a.yaml:1:1 {lost}a and 1 more: still served")),
     ];
     for (text, expected) in cases {
-        followed.folder.replace("a.yaml", &text);
-        followed.update().await;
-        assert_eq!(followed.maps(), ["a=1", "b=1"]);
-        assert!(followed.said().contains(&expected), "{:?}", followed.said());
+        watched.folder.replace("a.yaml", &text);
+        watched.update().await;
+        assert_eq!(watched.maps(), ["a=1", "b=1"]);
+        assert!(watched.diagnostic_lines().contains(&expected), "{:?}", watched.diagnostic_lines());
     }
-    followed.folder.replace("a.yaml", &map("a", "2"));
-    followed.until(&["a=2"]).await;
-    assert_eq!(followed.said(), [""; 0]);
+    watched.folder.replace("a.yaml", &map("a", "2"));
+    watched.until(&["a=2"]).await;
+    assert_eq!(watched.diagnostic_lines(), [""; 0]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_kustomization_is_an_error_where_it_patches_gateway_api_objects() {
 fn a_patch_file_has_one_diagnostic_in_place_of_those_of_a_fragment() {
     let patches = "resources: [../base]\npatchesStrategicMerge: [route.yaml]\n\
                    patches: [{path: ./app.yaml, target: {kind: Deployment}}, {path: ../a/ops.yaml, target: {kind: Job}}]";
-    let said = hints(&[
+    let diagnostic_lines = hints(&[
         ("a/kustomization.yaml", patches),
         ("a/route.yaml", &format!("{ROUTE}spec: {{rules: [{{$patch: replace, filters: [{{}}]}}]}}")),
         ("a/app.yaml", "metadata: {name: app}\nspec: {replicas: 2}"),
@@ -106,7 +106,7 @@ fn a_patch_file_has_one_diagnostic_in_place_of_those_of_a_fragment() {
         format!("repo/a/kustomization.yaml warning PC0115: {hint}"),
         format!("repo/a/route.yaml error PC0116: {hint}"),
     ];
-    assert_eq!(said, expected);
+    assert_eq!(diagnostic_lines, expected);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_template_is_an_error_where_it_may_render_what_is_served() {
             "{{{{- if .Values.on }}}}\n{kind}metadata:\n  name: {{{{ .Release.Name }}}}\n{{{{- end }}}}\n"
         )
     };
-    let said = hints(&[
+    let diagnostic_lines = hints(&[
         ("app/Chart.yaml", "apiVersion: v2\nname: app\nversion: 1.0.0\n"),
         ("app/templates/all.yaml", "{{ include \"common.all\" . }}\n"),
         ("app/templates/deployment.yaml", &of_kind("apiVersion: apps/v1\nkind: Deployment\n")),
@@ -143,7 +143,7 @@ fn a_template_is_an_error_where_it_may_render_what_is_served() {
         "templates/route.yaml error PC0118",
     ];
     let hint = "render it first: helm template repo/app | portcullis check -";
-    assert_eq!(said, expected.map(|start| format!("repo/app/{start}: {hint}")));
+    assert_eq!(diagnostic_lines, expected.map(|start| format!("repo/app/{start}: {hint}")));
 }
 
 #[test]
@@ -168,19 +168,25 @@ fn a_placeholder_replaces_the_errors_that_it_causes_and_no_others() {
         (policy.to_owned(), "5:49 PC0119 ${APP}"),
     ];
     for (text, expected) in cases {
-        assert_eq!(said_of("a.yaml", text.as_bytes()), [format!("{expected} has not been substituted")]);
+        assert_eq!(
+            diagnostics_of("a.yaml", text.as_bytes()),
+            [format!("{expected} has not been substituted")]
+        );
         assert_eq!(read(Path::new("a.yaml"), text.as_bytes()).objects, []);
     }
-    let said = hints(&[("a.yaml", &format!("{ROUTE}spec:\n  hostnames: ['${{A}}', '']"))]);
+    let diagnostic_lines = hints(&[("a.yaml", &format!("{ROUTE}spec:\n  hostnames: ['${{A}}', '']"))]);
     assert_eq!(
-        said[0],
+        diagnostic_lines[0],
         "repo/a.yaml error PC0119: substitute variables first: envsubst < repo/a.yaml | portcullis check -"
     );
-    assert!(said[1..].iter().all(|other| other.contains(" error PC02")) && said.len() > 1, "{said:?}");
+    assert!(
+        diagnostic_lines[1..].iter().all(|other| other.contains(" error PC02")) && diagnostic_lines.len() > 1,
+        "{diagnostic_lines:?}"
+    );
 }
 
 #[test]
-fn what_sops_has_encrypted_is_never_used() {
+fn objects_encrypted_with_sops_are_never_used() {
     let value = "'ENC[AES256_GCM,data:AA==,iv:AA==,tag:AA==,type:str]'";
     let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\n";
     let cases = [
@@ -199,9 +205,9 @@ fn what_sops_has_encrypted_is_never_used() {
 
 #[tokio::test]
 async fn an_object_that_comes_back_encrypted_keeps_its_last_good_version() {
-    let mut followed = Followed::new(Folder::with(&[("a.yaml", &map("a", "1"))]));
-    followed.folder.replace("a.yaml", &(map("a", "ENC[AES256_GCM,data:AA==]") + "sops: {}\n"));
-    followed.update().await;
-    assert_eq!(followed.said(), ["a.yaml:1:1 PC0120 encrypted with SOPS, and not used"]);
-    assert_eq!(followed.maps(), ["a=1"]);
+    let mut watched = Watched::new(Folder::with(&[("a.yaml", &map("a", "1"))]));
+    watched.folder.replace("a.yaml", &(map("a", "ENC[AES256_GCM,data:AA==]") + "sops: {}\n"));
+    watched.update().await;
+    assert_eq!(watched.diagnostic_lines(), ["a.yaml:1:1 PC0120 encrypted with SOPS, and not used"]);
+    assert_eq!(watched.maps(), ["a=1"]);
 }

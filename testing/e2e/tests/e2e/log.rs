@@ -95,7 +95,7 @@ fn a_reload_tells_what_changed_and_what_came_of_it() {
     running.expect([
         &format!(
             "WARN no .yaml, .yml or .json file here place={}:1:1 code=\"PC0107\" \
-             hint=\"name a folder that has .yaml, .yml or .json files\"",
+             hint=\"pass a directory that contains .yaml, .yml or .json files\"",
             folder.path().display()
         ),
         "INFO reloaded: 4 removed (GatewayClass/portcullis, Gateway/default/web, HTTPRoute/default/r, and 1 more)",

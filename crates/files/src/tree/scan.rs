@@ -1,8 +1,10 @@
-//! One look at some paths and all that is below them.
+//! One recursive scan of some paths.
 
-use super::{Cause, Fingerprint, Known, Seen, Tree, Watch, holds_resources, is_hidden, is_template, links};
-use crate::io_words::io_words;
-use crate::limits::{FRESH, MAX_FOLDERS};
+use super::{
+    Fingerprint, KnownFile, ScanCause, ScanResult, Tree, Watch, is_hidden, is_manifest, is_template, links,
+};
+use crate::io_error::describe_io_error;
+use crate::limits::{MAX_FOLDERS, RACY_WINDOW};
 use crate::rules::{FOLDER_TOO_DEEP, MISSING, NOT_A_FILE, TEMPLATE_FILE, UNREADABLE};
 use portcullis_api::Rule;
 use std::collections::{BTreeSet, HashSet, VecDeque};
@@ -11,30 +13,31 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-pub(super) struct Look<'a> {
+pub(super) struct Scan<'a> {
     tree: &'a mut Tree,
     busy: &'a dyn Fn(&Path) -> bool,
     watch: Watch<'a>,
-    cause: Cause,
-    /// The folders of the tree, free of links; collected when the first folder is met.
+    cause: ScanCause,
+    /// The tree's canonical directories, collected when the first directory is reached.
     visited: Option<HashSet<PathBuf>>,
-    /// Links to folders, with their depth. They come last, so that a folder is visited by its own path if it has one.
+    /// Symlinks to directories, with their depth. They are visited last, so that a directory's real path is
+    /// preferred.
     deferred: VecDeque<(PathBuf, usize)>,
-    pub(super) seen: Seen,
+    pub(super) result: ScanResult,
     pub(super) present: BTreeSet<PathBuf>,
-    /// Paths that cannot be looked at: what was known below them stays.
+    /// Paths that cannot be scanned. What was known under them is kept.
     pub(super) kept: Vec<PathBuf>,
 }
 
-impl<'a> Look<'a> {
+impl<'a> Scan<'a> {
     pub(super) fn new(
         tree: &'a mut Tree,
-        cause: Cause,
+        cause: ScanCause,
         busy: &'a dyn Fn(&Path) -> bool,
         watch: Watch<'a>,
     ) -> Self {
-        let (seen, present, kept) = Default::default();
-        Self { tree, busy, watch, cause, visited: None, deferred: VecDeque::new(), seen, present, kept }
+        let (result, present, kept) = Default::default();
+        Self { tree, busy, watch, cause, visited: None, deferred: VecDeque::new(), result, present, kept }
     }
 
     pub(super) fn visit_all(&mut self, paths: &[&PathBuf]) {
@@ -48,13 +51,13 @@ impl<'a> Look<'a> {
         }
     }
 
-    /// `depth` is the number of folders above the path, from its root on.
+    /// `depth` is the number of directories above the path, starting at its root.
     fn visit(&mut self, path: &Path, depth: usize) {
         let is_root = self.tree.is_root(path);
         let is_link = fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_symlink());
         let name = path.file_name().unwrap_or_default();
         if is_root || is_link {
-            let hops = links::follow(path, self.watch);
+            let hops = links::resolve(path, self.watch);
             self.tree.links.insert(path.to_owned(), hops);
         }
         match fs::metadata(path) {
@@ -62,10 +65,10 @@ impl<'a> Look<'a> {
                 self.deferred.push_back((path.to_owned(), depth));
             }
             Ok(metadata) if metadata.is_dir() => self.folder(path, depth),
-            Ok(metadata) if is_root || (metadata.is_file() && holds_resources(name)) => {
+            Ok(metadata) if is_root || (metadata.is_file() && is_manifest(name)) => {
                 self.file(path, &metadata);
             }
-            Ok(_) if holds_resources(name) => {
+            Ok(_) if is_manifest(name) => {
                 self.skip(path, &NOT_A_FILE, "a pipe, socket or device, which is not read");
             }
             Ok(_) if is_template(name) => {
@@ -74,56 +77,56 @@ impl<'a> Look<'a> {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 if is_root {
-                    self.trouble(path, &MISSING, "no such file or folder".to_owned());
-                } else if is_link && holds_resources(name) {
-                    self.broken_link(path, "a link that leads nowhere");
+                    self.path_error(path, &MISSING, "no such file or directory".to_owned());
+                } else if is_link && is_manifest(name) {
+                    self.broken_link(path, "a dangling symlink");
                 } else if is_link {
-                    self.skip(path, &NOT_A_FILE, "a link that leads nowhere");
+                    self.skip(path, &NOT_A_FILE, "a dangling symlink");
                 }
             }
             Err(error) if is_link && error.kind() != ErrorKind::PermissionDenied => {
-                self.broken_link(path, &io_words(&error)); // it leads in a circle
+                self.broken_link(path, &describe_io_error(&error)); // a symlink loop
             }
-            Err(error) => self.trouble(path, &UNREADABLE, io_words(&error)),
+            Err(error) => self.path_error(path, &UNREADABLE, describe_io_error(&error)),
         }
     }
 
     fn skip(&mut self, path: &Path, rule: &'static Rule, message: &str) {
-        let diagnostic = self.tree.trouble(path, rule, message);
+        let diagnostic = self.tree.path_error(path, rule, message);
         self.tree.skipped.insert(path.to_owned(), diagnostic);
     }
 
     fn broken_link(&mut self, path: &Path, message: &str) {
-        self.trouble(path, &UNREADABLE, message.to_owned());
-        if let Some(trouble) = self.tree.troubles.get_mut(path) {
-            trouble.hint = Some("correct the link, or remove it".to_owned());
+        self.path_error(path, &UNREADABLE, message.to_owned());
+        if let Some(path_error) = self.tree.errors.get_mut(path) {
+            path_error.hint = Some("correct the link, or remove it".to_owned());
         }
     }
 
     fn folder(&mut self, path: &Path, depth: usize) {
         if self.tree.folders.contains_key(path) {
-            return; // a root within another
+            return; // a root inside another root
         }
         let real = match fs::canonicalize(path) {
             Ok(real) => real,
-            Err(error) => return self.trouble(path, &UNREADABLE, io_words(&error)),
+            Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
         };
         if self.visited().contains(&real) {
             self.tree.repeated.insert(path.to_owned(), ());
             return;
         }
         if depth >= MAX_FOLDERS {
-            return self.trouble(
+            return self.path_error(
                 path,
                 &FOLDER_TOO_DEEP,
-                format!("more than {MAX_FOLDERS} folders deep, and not read"),
+                format!("more than {MAX_FOLDERS} directories deep; skipped"),
             );
         }
         (self.watch)(&real);
         let mut entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return,
-            Err(error) => return self.trouble(path, &UNREADABLE, io_words(&error)),
+            Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
         };
         self.visited().insert(real.clone());
         self.tree.folders.insert(path.to_owned(), real);
@@ -131,7 +134,7 @@ impl<'a> Look<'a> {
         for entry in entries {
             let name = entry.file_name();
             let is_plain_file = entry.file_type().is_ok_and(|kind| kind.is_file());
-            if !is_hidden(&name) && (!is_plain_file || holds_resources(&name) || is_template(&name)) {
+            if !is_hidden(&name) && (!is_plain_file || is_manifest(&name) || is_template(&name)) {
                 self.visit(&entry.path(), depth + 1);
             }
         }
@@ -148,31 +151,30 @@ impl<'a> Look<'a> {
         let known = self.tree.files.get(path).copied();
         let fingerprint = Fingerprint::of(metadata);
         if known.is_some() && !metadata.is_file() {
-            return; // a pipe gives what it has once
+            return; // a pipe can be read only once
         }
-        let is_fresh = changed_within(metadata, FRESH);
-        if self.cause == Cause::Made && known.is_none() && is_fresh {
-            self.seen.fresh.push(path.to_owned());
+        let is_fresh = changed_within(metadata, RACY_WINDOW);
+        if self.cause == ScanCause::Created && known.is_none() && is_fresh {
+            self.result.fresh.push(path.to_owned());
             return;
         }
         let same = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
-        if same && self.cause != Cause::Lost {
+        if same && self.cause != ScanCause::EventsLost {
             return;
         }
-        self.tree.files.insert(path.to_owned(), Known { fingerprint, racy: is_fresh });
-        self.seen.changed.push(path.to_owned());
+        self.tree.files.insert(path.to_owned(), KnownFile { fingerprint, racy: is_fresh });
+        self.result.changed.push(path.to_owned());
     }
 
-    /// A path that cannot be looked at: what was read from it stays.
-    fn trouble(&mut self, path: &Path, rule: &'static Rule, message: String) {
-        let diagnostic = self.tree.trouble(path, rule, message);
-        self.tree.troubles.insert(path.to_owned(), diagnostic);
+    /// Records a path that cannot be scanned. What was read from it is kept.
+    fn path_error(&mut self, path: &Path, rule: &'static Rule, message: String) {
+        let diagnostic = self.tree.path_error(path, rule, message);
+        self.tree.errors.insert(path.to_owned(), diagnostic);
         self.kept.push(path.to_owned());
     }
 }
 
-/// Whether a file was written to within this time. Clocks that disagree (network file systems) only make us
-/// read once more.
+/// Whether a file was modified within this time. Clock skew (on network file systems) only causes an extra read.
 fn changed_within(metadata: &Metadata, time: std::time::Duration) -> bool {
     let modified = metadata.modified().ok();
     modified.is_some_and(|modified| SystemTime::now().duration_since(modified).map_or(true, |age| age < time))

@@ -1,41 +1,43 @@
-//! Which folders the operating system tells us of.
+//! Manages the file system watches.
 
 use super::events::Effect;
-use super::follower::Message;
+use super::reloader::Message;
 use notify::{ErrorKind, RecommendedWatcher, RecursiveMode, Watcher as _};
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
-/// Watches of single folders. Following folders below is our own work, because what counts there depends on
-/// names and links.
-pub(super) struct Notices {
-    /// None if the operating system gives us none at all.
+/// Non-recursive directory watches. We recurse ourselves, because which subdirectories count depends on names and
+/// symlinks.
+pub(super) struct Notifier {
+    /// `None` if notifications are unavailable.
     watcher: Option<RecommendedWatcher>,
     watched: HashSet<PathBuf>,
     incomplete: bool,
 }
 
-impl Notices {
+impl Notifier {
     pub(super) fn new(watcher: Option<RecommendedWatcher>) -> Self {
         Self { incomplete: watcher.is_none(), watcher, watched: HashSet::new() }
     }
 
-    /// Has events sent to a follower as messages.
+    /// Creates a notifier that sends events to the reloader.
     pub(super) fn to(messages: Sender<Message>) -> Self {
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
-            // Every opening of a file would be told; those are dropped before they wake anybody.
+            // Every `open` causes an event. Drop those before they wake the reloader.
             let matters =
                 event.as_ref().map_or(true, |event| event.need_rescan() || Effect::of(&event.kind).is_some());
             if matters {
-                // Once the follower has stopped, nobody wants to hear of events.
+                // Sending fails only once the reloader has stopped.
                 let _ = messages.send(Message::Event(event));
             }
         });
-        Self::new(watcher.inspect_err(|error| tracing::warn!(%error, "changes are noticed late")).ok())
+        Self::new(
+            watcher.inspect_err(|error| tracing::warn!(%error, "cannot watch files; polling instead")).ok(),
+        )
     }
 
-    /// Whether there are folders that we are not told of, though they can be read.
+    /// Whether some readable directory is not watched.
     pub(super) fn incomplete(&self) -> bool {
         self.incomplete
     }
@@ -44,7 +46,7 @@ impl Notices {
         self.watched.contains(folder)
     }
 
-    /// Has us told of a folder from now on.
+    /// Starts watching a directory, unless it is watched already.
     pub(super) fn ensure(&mut self, folder: &Path) {
         let Some(watcher) = &mut self.watcher else { return };
         if self.watched.contains(folder) {
@@ -52,30 +54,30 @@ impl Notices {
         }
         match watcher.watch(folder, RecursiveMode::NonRecursive) {
             Ok(()) => drop(self.watched.insert(folder.to_owned())),
-            // What cannot be read, or has just gone, is told by whoever reads it.
+            // The scan reports a directory that is unreadable or was just deleted.
             Err(error) if matches!(error.kind, ErrorKind::PathNotFound | ErrorKind::Io(_)) => {}
             Err(error) => {
                 if !self.incomplete {
-                    tracing::warn!(folder = %folder.display(), %error, "changes here are noticed late");
+                    tracing::warn!(folder = %folder.display(), %error, "cannot watch this directory; polling instead");
                 }
                 self.incomplete = true;
             }
         }
     }
 
-    /// A folder is gone or moved away, and with it the watches from there down.
+    /// Drops the watches at and under a directory that was deleted or moved away.
     pub(super) fn forget(&mut self, folder: &Path) {
-        let doomed: Vec<PathBuf> =
+        let obsolete: Vec<PathBuf> =
             self.watched.iter().filter(|path| path.starts_with(folder)).cloned().collect();
-        for path in doomed {
+        for path in obsolete {
             self.end(&path);
         }
     }
 
-    /// Ends all watches but these.
+    /// Stops all watches except these.
     pub(super) fn retain(&mut self, wanted: &HashSet<PathBuf>) {
-        let doomed: Vec<PathBuf> = self.watched.difference(wanted).cloned().collect();
-        for path in doomed {
+        let obsolete: Vec<PathBuf> = self.watched.difference(wanted).cloned().collect();
+        for path in obsolete {
             self.end(&path);
         }
     }
@@ -83,7 +85,7 @@ impl Notices {
     fn end(&mut self, folder: &Path) {
         self.watched.remove(folder);
         if let Some(watcher) = &mut self.watcher {
-            // The watch of a folder that is gone has ended by itself.
+            // A deleted directory's watch has ended already.
             let _ = watcher.unwatch(folder);
         }
     }

@@ -1,0 +1,27 @@
+//! The rejected objects that were reported to the store.
+
+use portcullis_api::ObjectKey;
+use portcullis_store::{AdmissionError, Change, Report, ReportKey};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+#[derive(Default)]
+pub(crate) struct Rejections(HashMap<ObjectKey, Arc<AdmissionError>>);
+
+impl Rejections {
+    /// Sets or clears an object's admission error. Returns the change for the store, if any.
+    pub(super) fn set(
+        &mut self,
+        key: &ObjectKey,
+        admission_error: Option<Arc<AdmissionError>>,
+    ) -> Option<Change> {
+        let Some(admission_error) = admission_error else {
+            return self.0.remove(key).map(|_| Change::Retract(ReportKey::Refused(key.clone())));
+        };
+        let is_known = self
+            .0
+            .insert(key.clone(), Arc::clone(&admission_error))
+            .is_some_and(|old| old == admission_error);
+        (!is_known).then(|| Change::Report(Report::Refused(key.clone(), admission_error)))
+    }
+}

@@ -1,0 +1,30 @@
+//! Earlier names of public items.
+
+use portcullis_api::Diagnostic;
+
+use crate::{LoadResult, SourceMap};
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `LoadResult`")]
+pub type Loaded = LoadResult;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `SourceMap`")]
+pub type Sources = SourceMap;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `cap_diagnostics`")]
+pub use crate::cap_diagnostics as capped;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `describe_io_error`")]
+pub use crate::describe_io_error as io_words;
+
+impl SourceMap {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `with_position`")]
+    #[must_use]
+    pub fn place(&self, diagnostic: Diagnostic) -> Diagnostic {
+        self.with_position(diagnostic)
+    }
+}

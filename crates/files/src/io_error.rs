@@ -1,0 +1,33 @@
+//! Formats I/O errors without Rust's `(os error 13)` suffix.
+
+use std::io::Error;
+
+/// An I/O error as part of a sentence, such as `permission denied`.
+pub fn describe_io_error(error: &Error) -> String {
+    without_number(&error.to_string())
+}
+
+/// Removes the OS error number and lowercases the first letter.
+fn without_number(text: &str) -> String {
+    let text = match text.split_once(" (os error ") {
+        Some((words, _)) => words,
+        None => text,
+    };
+    let mut characters = text.chars();
+    match characters.next() {
+        Some(first) => first.to_lowercase().chain(characters).collect(),
+        None => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_os_error_number_is_omitted() {
+        assert_eq!(describe_io_error(&Error::from_raw_os_error(13)), "permission denied");
+        assert_eq!(describe_io_error(&Error::from_raw_os_error(21)), "is a directory");
+        assert_eq!(describe_io_error(&Error::other("the disk sleeps")), "the disk sleeps");
+    }
+}

@@ -1,0 +1,351 @@
+//! Debounces events, reads the changed files and sends updates.
+
+use super::Update;
+use super::events::Effect;
+use super::interests::Interests;
+use super::notifier::Notifier;
+use crate::limits::{COALESCE_WINDOW, DEBOUNCE, POLL_INTERVAL, RENAME_TIMEOUT, WRITE_IDLE_TIMEOUT};
+use crate::load::LoadResult;
+use crate::reader::Reader;
+use crate::rules::NOT_WATCHED;
+use crate::tree::{ScanCause, is_manifest};
+use notify::EventKind;
+use notify::event::{ModifyKind, RenameMode};
+use portcullis_api::{Diagnostic, FieldPath};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Instant;
+use tokio::sync::mpsc;
+
+pub(super) enum Message {
+    Event(notify::Result<notify::Event>),
+    Stop,
+}
+
+pub(super) struct Reloader {
+    reader: Reader,
+    notifier: Notifier,
+    interests: Interests,
+    messages: Receiver<Message>,
+    updates: mpsc::Sender<Update>,
+    /// Files that are being written, with the time of the last write event.
+    busy: HashMap<PathBuf, Instant>,
+    /// Paths to rescan.
+    due: BTreeMap<PathBuf, ScanCause>,
+    batch: Option<Batch>,
+    /// The tracker IDs of renames whose second event has not arrived yet.
+    pending_renames: HashSet<usize>,
+    last_scan: Instant,
+    last_diagnostics: Vec<Diagnostic>,
+}
+
+/// Events that will be processed together.
+struct Batch {
+    first: Instant,
+    last: Instant,
+    /// Whether one of them is a removal, which may be half of a replacement.
+    removal: bool,
+}
+
+impl Batch {
+    fn end(&self, pending_renames: bool) -> Instant {
+        let latest = self.first + COALESCE_WINDOW;
+        match self.removal {
+            true if pending_renames => self.first + RENAME_TIMEOUT,
+            true => latest,
+            false => latest.min(self.last + DEBOUNCE),
+        }
+    }
+}
+
+impl Reloader {
+    /// Loads everything. Each directory is watched before it is read, so no change is missed.
+    pub(super) fn start(
+        paths: &[PathBuf],
+        mut notifier: Notifier,
+        messages: Receiver<Message>,
+        updates: mpsc::Sender<Update>,
+    ) -> (LoadResult, Self) {
+        let mut reader = Reader::start(paths, &mut |folder| notifier.ensure(folder));
+        let mut loaded = LoadResult::of(&mut reader);
+        let interests = Interests::of(&reader.tree);
+        let mut reloader = Self {
+            reader,
+            notifier,
+            interests,
+            messages,
+            updates,
+            busy: HashMap::new(),
+            due: BTreeMap::new(),
+            batch: None,
+            pending_renames: HashSet::new(),
+            last_scan: Instant::now(),
+            last_diagnostics: Vec::new(),
+        };
+        loaded.diagnostics = reloader.diagnostics();
+        reloader.last_diagnostics.clone_from(&loaded.diagnostics);
+        (loaded, reloader)
+    }
+
+    /// Runs until it is stopped or the update receiver is dropped.
+    pub(super) fn run(mut self) {
+        loop {
+            let wait = self
+                .next_deadline()
+                .map(|next_deadline| next_deadline.saturating_duration_since(Instant::now()));
+            let message = match wait {
+                Some(wait) => self.messages.recv_timeout(wait),
+                None => self.messages.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            };
+            match message {
+                Ok(Message::Event(event)) => self.handle_event(event),
+                Ok(Message::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+                Err(RecvTimeoutError::Timeout) => {}
+            }
+            let now = Instant::now();
+            self.check_timers(now);
+            if self.batch_end().is_some_and(|end| end <= now) && !self.reload() {
+                return;
+            }
+        }
+    }
+
+    /// The next time at which there is work to do even without an event.
+    fn next_deadline(&self) -> Option<Instant> {
+        let batch = self.batch_end();
+        let idle_deadline = self.busy.values().min().map(|last| *last + WRITE_IDLE_TIMEOUT);
+        let poll = self.notifier.incomplete().then(|| self.last_scan + POLL_INTERVAL);
+        [batch, idle_deadline, poll].into_iter().flatten().min()
+    }
+
+    fn batch_end(&self) -> Option<Instant> {
+        self.batch.as_ref().map(|batch| batch.end(!self.pending_renames.is_empty()))
+    }
+
+    fn handle_event(&mut self, event: notify::Result<notify::Event>) {
+        let event = match event {
+            Ok(event) if !event.need_rescan() => event,
+            _ => return self.mark_all(ScanCause::EventsLost), // events were lost
+        };
+        let Some(effect) = Effect::of(&event.kind) else { return };
+        self.track_rename(&event);
+        for path in &event.paths {
+            if effect == Effect::Removed && self.notifier.has(path) {
+                for owner in self.interests.within(path) {
+                    self.mark(owner, ScanCause::Changed);
+                }
+                self.notifier.forget(path);
+            }
+            for owner in self.interests.affected(path) {
+                self.apply_effect(owner, effect);
+            }
+        }
+    }
+
+    /// Tracks renames whose second event is outstanding, so that the file is not treated as deleted meanwhile.
+    fn track_rename(&mut self, event: &notify::Event) {
+        let (EventKind::Modify(ModifyKind::Name(half)), Some(number)) = (event.kind, event.tracker()) else {
+            return;
+        };
+        match half {
+            RenameMode::From => drop(self.pending_renames.insert(number)),
+            RenameMode::To => drop(self.pending_renames.remove(&number)),
+            RenameMode::Both | RenameMode::Any | RenameMode::Other => {}
+        }
+    }
+
+    fn apply_effect(&mut self, path: PathBuf, effect: Effect) {
+        match effect {
+            Effect::FileCreated if is_complete(&path) => self.mark(path, ScanCause::Changed),
+            Effect::FileCreated | Effect::Written => {
+                if path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path) {
+                    self.due.remove(&path);
+                    self.busy.insert(path, Instant::now());
+                    if let Some(batch) = &mut self.batch {
+                        batch.last = Instant::now();
+                    }
+                }
+            }
+            Effect::DirectoryCreated => self.mark(path, ScanCause::Created),
+            Effect::Touched => {
+                if !self.busy.contains_key(&path) {
+                    self.mark(path, ScanCause::Changed);
+                }
+            }
+            Effect::Completed => {
+                self.busy.remove(&path);
+                self.mark(path, ScanCause::Changed);
+            }
+            Effect::Removed => {
+                self.busy.remove(&path);
+                self.mark(path, ScanCause::Changed);
+                if let Some(batch) = &mut self.batch {
+                    batch.removal = true;
+                }
+            }
+        }
+    }
+
+    /// Adds a path to the current batch.
+    fn mark(&mut self, path: PathBuf, cause: ScanCause) {
+        let now = Instant::now();
+        let strongest = self.due.entry(path).or_insert(cause);
+        *strongest = cause.max(*strongest);
+        self.batch.get_or_insert(Batch { first: now, last: now, removal: false }).last = now;
+    }
+
+    fn mark_all(&mut self, cause: ScanCause) {
+        for root in self.reader.roots() {
+            self.mark(root, cause);
+        }
+    }
+
+    /// Treats files that have been idle long enough as complete, and polls if that is due.
+    fn check_timers(&mut self, now: Instant) {
+        let idle: Vec<PathBuf> = self
+            .busy
+            .iter()
+            .filter(|(_, last)| **last + WRITE_IDLE_TIMEOUT <= now)
+            .map(|(path, _)| path.clone())
+            .collect();
+        for path in idle {
+            self.busy.remove(&path);
+            self.mark(path, ScanCause::Changed);
+        }
+        if self.notifier.incomplete() && self.last_scan + POLL_INTERVAL <= now {
+            self.mark_all(ScanCause::Changed);
+        }
+    }
+
+    /// Rescans the due paths and sends the update. Returns false if the receiver was dropped.
+    fn reload(&mut self) -> bool {
+        self.batch = None;
+        self.pending_renames.clear();
+        self.last_scan = Instant::now();
+        let Self { reader, notifier, busy, .. } = self;
+        let mut structure_changed = false;
+        let mut fresh = Vec::new();
+        for (path, cause) in std::mem::take(&mut self.due) {
+            let is_busy = |path: &Path| busy.contains_key(path);
+            let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure(folder));
+            structure_changed |= result.structure_changed;
+            fresh.extend(result.fresh);
+        }
+        let now = Instant::now();
+        self.busy.extend(fresh.into_iter().map(|path| (path, now)));
+        if structure_changed {
+            self.interests = Interests::of(&self.reader.tree);
+            self.notifier.retain(&self.interests.watched());
+        }
+        self.send_update()
+    }
+
+    fn send_update(&mut self) -> bool {
+        let changes = self.reader.take_changes();
+        let diagnostics = self.diagnostics();
+        if changes.is_empty() && diagnostics == self.last_diagnostics {
+            return true;
+        }
+        self.last_diagnostics.clone_from(&diagnostics);
+        self.updates.blocking_send(Update { changes, diagnostics }).is_ok()
+    }
+
+    fn diagnostics(&self) -> Vec<Diagnostic> {
+        let mut diagnostics = self.reader.diagnostics();
+        if self.notifier.incomplete() {
+            let message = "file system notifications are unavailable for some paths";
+            diagnostics.push(Diagnostic::new(&NOT_WATCHED, FieldPath::ROOT, message));
+        }
+        diagnostics
+    }
+}
+
+/// Whether a new path is already complete: a symlink, or a hard link to an existing file.
+fn is_complete(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_symlink() || metadata.nlink() > 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use notify::Event;
+    use notify::event::Flag;
+    use portcullis_store::Change;
+    use std::time::Duration;
+
+    fn names(update: &Update) -> Vec<String> {
+        let put = |change: &Change| match change {
+            Change::Put(object) => Some(object.key().to_string()),
+            _ => None,
+        };
+        update.changes.iter().filter_map(put).collect()
+    }
+
+    /// A rename's two events arrive separately, and we may be descheduled in between. The file must not count as
+    /// deleted.
+    #[test]
+    fn a_rename_waits_longer_for_its_second_event_than_a_removal_for_a_replacement() {
+        let folder = tempfile::tempdir().expect("a temporary folder can be made");
+        let (old, new) = (folder.path().join("old"), folder.path().join("new"));
+        fs::create_dir(&old).expect("it can be made");
+        let text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}";
+        fs::write(old.join("a.yaml"), text).expect("it can be written");
+        let (_sender, messages) = std::sync::mpsc::channel();
+        let (updates, mut receiver) = mpsc::channel(16);
+        let (_, mut reloader) =
+            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), messages, updates);
+
+        let half = |half, path: &Path| {
+            let kind = EventKind::Modify(ModifyKind::Name(half));
+            Ok(Event::new(kind).add_path(path.to_owned()).set_tracker(7))
+        };
+        let wait = |reloader: &Reloader| {
+            let batch = reloader.batch.as_ref().expect("there is something to look at");
+            reloader.batch_end().expect("it ends").saturating_duration_since(batch.first)
+        };
+        reloader.handle_event(half(RenameMode::From, &old));
+        assert_eq!(wait(&reloader), RENAME_TIMEOUT);
+        fs::rename(&old, &new).expect("it can be moved");
+        reloader.handle_event(half(RenameMode::To, &new));
+        assert_eq!(wait(&reloader), COALESCE_WINDOW);
+        assert!(reloader.reload());
+        assert!(receiver.try_recv().is_err(), "the same object, from another file, is no change");
+        reloader.handle_event(half(RenameMode::From, &new));
+        assert_eq!(wait(&reloader), RENAME_TIMEOUT);
+    }
+
+    #[test]
+    fn lost_events_trigger_a_full_rescan_and_missing_notifications_trigger_polling() {
+        let folder = tempfile::tempdir().expect("a temporary folder can be made");
+        let write = |name: &str| {
+            let text = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}}}}}");
+            fs::write(folder.path().join(name).with_extension("yaml"), text).expect("it can be written");
+        };
+        write("a");
+        let (sender, messages) = std::sync::mpsc::channel();
+        let (updates, mut receiver) = mpsc::channel(16);
+        let (loaded, reloader) =
+            Reloader::start(&[folder.path().to_owned()], Notifier::new(None), messages, updates);
+        assert_eq!(loaded.diagnostics.iter().map(|d| d.rule.code).collect::<Vec<_>>(), ["PC0108"]);
+        let thread = std::thread::spawn(move || reloader.run());
+
+        let start = Instant::now();
+        write("b");
+        let lost = Event::new(EventKind::Other).set_flag(Flag::Rescan);
+        sender.send(Message::Event(Ok(lost))).expect("the reloader is running");
+        let update = receiver.blocking_recv().expect("the reloader is running");
+        assert_eq!(names(&update), ["ConfigMap/default/b"]);
+        assert!(start.elapsed() < POLL_INTERVAL, "{:?}", start.elapsed());
+
+        write("c");
+        let update = receiver.blocking_recv().expect("the reloader is running");
+        assert_eq!(names(&update), ["ConfigMap/default/c"]);
+        assert!(start.elapsed() < POLL_INTERVAL * 2 + Duration::from_secs(2), "{:?}", start.elapsed());
+
+        sender.send(Message::Stop).expect("the reloader is running");
+        thread.join().expect("the reloader does not panic");
+    }
+}
