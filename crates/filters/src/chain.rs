@@ -1,6 +1,6 @@
 //! The compiled filters of a listener, a rule or a backend.
 
-use portcullis_model::{ClusterKey, Filter, FilterKind, PathError};
+use portcullis_model::{ClusterKey, Filter, PathError};
 
 use crate::active::ActiveFilters;
 use crate::filter::Stop;
@@ -22,9 +22,6 @@ pub enum CompileError {
     /// A configured path is invalid.
     #[error("invalid path: {0}")]
     Path(#[from] PathError),
-    /// The filter is not implemented.
-    #[error("the {0} filter is not supported")]
-    Unsupported(FilterKind),
 }
 
 /// The clusters that the filters of a chain send requests to.

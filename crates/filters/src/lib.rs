@@ -12,6 +12,7 @@
 
 mod active;
 mod chain;
+mod compression;
 mod cors;
 mod external_auth;
 mod filter;

@@ -28,7 +28,6 @@ macro_rules! register {
             pub(crate) fn compile(filter: &Filter, services: &mut Services) -> Result<Option<Self>, CompileError> {
                 Ok(Some(match filter {
                     $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, services)?)),)*
-                    Filter::Compression(_) => return Err(CompileError::Unsupported(filter.kind())),
                     Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::Rewrite(_) | Filter::Mirror(_) => {
                         return Ok(None);
                     }
@@ -78,6 +77,7 @@ macro_rules! register {
 
 register! {
     Auth(crate::external_auth::ExternalAuthFilter),
+    Compression(crate::compression::CompressionFilter),
     Cors(crate::cors::CorsFilter),
 }
 

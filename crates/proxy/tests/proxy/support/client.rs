@@ -71,11 +71,15 @@ impl<S: Read + Write> Client<S> {
     }
 
     pub(crate) fn exactly(&mut self, len: usize) -> String {
+        String::from_utf8(self.exactly_bytes(len)).unwrap()
+    }
+
+    pub(crate) fn exactly_bytes(&mut self, len: usize) -> Vec<u8> {
         while self.input.len() < len {
             assert_ne!(self.fill(), 0, "closed after {:?}", String::from_utf8_lossy(&self.input));
         }
         let rest = self.input.split_off(len);
-        String::from_utf8(std::mem::replace(&mut self.input, rest)).unwrap()
+        std::mem::replace(&mut self.input, rest)
     }
 
     /// Everything to the end of the connection, which must be a close or a reset.

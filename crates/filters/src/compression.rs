@@ -1,0 +1,142 @@
+//! The response compression filter.
+//!
+//! Source: the documented behaviour of Envoy's compressor filter, with its defaults.
+
+mod accept_encoding;
+mod encoder;
+
+use std::task::{Context, Poll};
+
+use portcullis_http1::{Fields, Framing, Known};
+use portcullis_model::{Compression, ContentCoding, Reason};
+
+use self::encoder::Encoder;
+use crate::chain::{CompileError, Services};
+use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+/// The media types that are compressed. So are responses without a Content-Type.
+const CONTENT_TYPES: [&str; 18] = [
+    "application/ecmascript",
+    "application/javascript",
+    "application/json",
+    "application/x-javascript",
+    "application/x-json",
+    "application/xhtml+xml",
+    "application/xml",
+    "image/svg+xml",
+    "text/css",
+    "text/ecmascript",
+    "text/html",
+    "text/javascript",
+    "text/js",
+    "text/jscript",
+    "text/plain",
+    "text/x-javascript",
+    "text/x-js",
+    "text/xml",
+];
+
+const ENCODER_FAILED: Stop = Stop::Error { status: 500, reason: Reason::Internal };
+
+#[derive(Debug)]
+pub(crate) struct CompressionFilter(Compression);
+
+/// The filter's state for one request.
+pub(crate) struct Compressor {
+    /// `None` if the client accepts none of the configured codings.
+    coding: Option<ContentCoding>,
+    /// In bytes.
+    min_length: u64,
+    /// Set while a body is being compressed.
+    encoder: Option<Encoder>,
+}
+
+impl HttpFilter for CompressionFilter {
+    type Config = Compression;
+    type State = Compressor;
+
+    fn compile(config: &Compression, _: &mut Services) -> Result<Self, CompileError> {
+        Ok(CompressionFilter(config.clone()))
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Compressor>, Stop> {
+        let coding = accept_encoding::negotiate(&host.request().fields, &self.0.codings);
+        Ok(Next::ContinueWith(Compressor { coding, min_length: self.0.min_length.into(), encoder: None }))
+    }
+}
+
+impl ResponseHooks for Compressor {
+    fn poll_response_head(
+        &mut self,
+        _: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        if !self.is_compressible(response) {
+            return Poll::Ready(Ok(()));
+        }
+        // Also on uncompressed responses: a cache must know that another client could get a compressed one.
+        add_vary(&mut response.head.fields);
+        let has_body = !matches!(response.framing(), Framing::None | Framing::Length(0));
+        if let Some(coding) = self.coding.filter(|_| has_body) {
+            self.encoder = Some(Encoder::new(coding).map_err(|_| ENCODER_FAILED)?);
+            let headers = &mut response.head.fields;
+            headers.push_known(Known::ContentEncoding, coding.token().as_bytes());
+            // A strong validator promises identical bytes (RFC 9110 §8.8.1).
+            if headers.get(b"etag").is_some_and(|etag| !matches!(etag, [b'W' | b'w', b'/', ..])) {
+                headers.remove(b"etag");
+            }
+            response.filter_body();
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_response_body(&mut self, _: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
+        let compressed = match chunk.is_last {
+            true => self.encoder.take().map(|encoder| encoder.finish(&chunk.data)),
+            false => self.encoder.as_mut().map(|encoder| encoder.compress(&chunk.data)),
+        };
+        chunk.data = compressed.and_then(Result::ok).ok_or(ENCODER_FAILED)?.into();
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Compressor {
+    /// Whether the response would be compressed for a client that accepts it, if it had a body.
+    fn is_compressible(&self, response: &Response<'_>) -> bool {
+        let headers = &response.head.fields;
+        let length = match response.framing() {
+            Framing::Tunnel => return false,
+            Framing::Length(length) => Some(length),
+            // The response to a HEAD request states the length that a GET would have.
+            _ => headers
+                .known_value(Known::ContentLength)
+                .and_then(|text| str::from_utf8(text).ok()?.parse().ok()),
+        };
+        response.head.status() != 206 // its Content-Range counts uncompressed bytes
+            && length.is_none_or(|length| length >= self.min_length)
+            && !headers.has(Known::ContentEncoding)
+            && !headers.list_has(Known::CacheControl, b"no-transform")
+            && headers.known_value(Known::ContentType).is_none_or(is_compressible_type)
+    }
+}
+
+fn is_compressible_type(content_type: &[u8]) -> bool {
+    let media_type = content_type.split(|byte| *byte == b';').next().unwrap_or_default().trim_ascii();
+    CONTENT_TYPES.iter().any(|listed| listed.as_bytes().eq_ignore_ascii_case(media_type))
+}
+
+fn add_vary(headers: &mut Fields) {
+    let mut values: Vec<&[u8]> = headers.get_all(b"vary").collect();
+    let mut names = values.iter().flat_map(|value| value.split(|byte| *byte == b','));
+    if !names.any(|name| name.trim_ascii().eq_ignore_ascii_case(b"accept-encoding")) {
+        values.push(b"Accept-Encoding");
+        let joined = values.join(b", ".as_slice());
+        headers.set(b"vary", &joined);
+    }
+}
