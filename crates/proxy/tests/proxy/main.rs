@@ -15,6 +15,7 @@ mod compression;
 mod configuration;
 mod connection_auth;
 mod cors;
+mod filter_order;
 mod forwarding;
 mod grpc;
 mod health;
