@@ -105,7 +105,8 @@ impl Connection {
         mut input: InBuf,
     ) -> Result<Serving, Reason> {
         let stream = Prefixed::new(input.take(), stream);
-        let established = within(&self.timer, Box::pin(tls::accept(served, stream))).await;
+        let established =
+            within(&self.timer, Box::pin(tls::accept(&served.table, &served.tls, stream))).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set(self.worker.shared.options.limits.head_timeout);
@@ -122,7 +123,7 @@ impl Connection {
         Ok(Box::pin(async move {
             tokio::select! {
                 biased; // the connection looks at once at what has been found out
-                () = admission.revoked(&worker, &address) => {}
+                () = worker.client_revoked(&admission, &address) => {}
                 () = serving => {}
             }
         }))

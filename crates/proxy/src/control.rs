@@ -12,15 +12,15 @@ use hashbrown::HashMap;
 use portcullis_model::{BindAddress, Locality, Model, Transport};
 use tokio::sync::oneshot;
 
+use crate::admin::{self, AdminSocket};
+use crate::inherited::{Inherited, share};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
-use crate::listen::inherited::{Inherited, share};
 use crate::proxy::Report;
 use crate::quic::{Bequest, Estate, Identity, Junction, Keys, Parting, Place, Sockets};
+use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, Shared};
 use crate::tables::{Builder, Config, ServedPort};
-use crate::telemetry::admin::{self, AdminSocket};
-use crate::worker::{Command, WorkerHandle};
 
 /// How often addresses that could not be bound are tried again: at first, and at last.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));

@@ -7,11 +7,10 @@
 mod choice;
 mod client_hello;
 mod connection;
-mod tables;
 mod tls;
 pub(crate) mod udp;
 
+use crate::tables::L4Listener;
 pub use client_hello::{ClientHello, ClientHelloReader, NoClientHello};
 pub(crate) use connection::serve;
-pub(crate) use tables::{L4Listener, L4Port};
 pub(crate) use tls::{Named, serve as serve_tls, server_name};

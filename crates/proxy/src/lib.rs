@@ -1,14 +1,22 @@
-//! The native data plane: it serves a [`portcullis_model::Model`] over HTTP, HTTPS and HTTP/3.
+//! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
-//! A thread per core, each with its own runtime, sockets and upstream connections; nothing on a request's path takes
-//! a lock or writes what another thread reads. A configuration is compiled once, off that path, and swapped in
-//! place: no open connection notices.
+//! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
+//! takes no locks. A configuration is compiled once, off that path, and swapped in without affecting open connections.
 //!
-//! Read in this order: [`Proxy`] and [`ProxyHandle`] (starting, configuring, draining), `control` and `worker` (the
-//! threads), `tables` (a model compiled), `listen` and `connection` (from a socket to a request), `exchange` (a
-//! request and its answer), `l4` (connections that carry no requests), `quic` (where HTTP/3 comes from), `upstream` (backends), `tls`, `telemetry`; and [`Limits`], which bound all of it.
+//! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
+//! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):
+//!
+//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `reason`
+//! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`
+//! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
+//! 4. The compiled configuration and shared state: `shared`, `tables`, `view`
+//! 5. One request and the worker state that it uses: `exchange`, `scratch`, `telemetry`, `worker`
+//! 6. Downstream connections: `accept`, `connection`, `l4`, `quic`
+//! 7. Threads and the public API: `admin`, `control`, `deprecated`, `inherited`, `proxy`, `runtime`
 #![forbid(unsafe_code)]
 
+mod accept;
+mod admin;
 mod budget;
 mod buffers;
 mod clock;
@@ -17,6 +25,7 @@ mod control;
 mod error;
 mod exchange;
 mod http2;
+mod inherited;
 mod l4;
 mod limits;
 mod listen;
@@ -24,6 +33,7 @@ mod options;
 mod proxy;
 mod quic;
 mod reason;
+mod runtime;
 mod scratch;
 mod shared;
 mod stream;
@@ -38,11 +48,11 @@ mod worker;
 
 pub use clock::Clock;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
+pub use inherited::Inherited;
 pub use l4::udp::{Begun, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
 pub use limits::{Bytes, LimitError, LimitInfo, LimitValue, Limits};
 pub use listen::bind::BindFailure;
-pub use listen::inherited::Inherited;
 pub use options::{Drain, ProxyOptions, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{CompiledRedirect, rewritten};

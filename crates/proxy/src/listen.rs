@@ -1,9 +1,7 @@
 //! Listening sockets: one set per address and port, a socket of it for every worker.
 
-pub(crate) mod accept;
 pub(crate) mod balance;
 pub(crate) mod bind;
-pub(crate) mod inherited;
 pub(crate) mod proxy_protocol;
 pub(crate) mod scarcity;
 
@@ -27,6 +25,13 @@ pub(crate) struct OpenPort {
 /// One of a port's connections.
 pub(crate) struct ConnectionSlot(std::sync::Arc<OpenPort>);
 
+/// An accepted connection's peer, and its share of the port's limit and of a worker's load.
+pub(crate) struct Accepted {
+    pub(crate) peer: SocketAddr,
+    pub(crate) slot: ConnectionSlot,
+    pub(crate) seat: balance::Seat,
+}
+
 impl OpenPort {
     pub(crate) fn new(address: BindAddress, local: SocketAddr, proxy_protocol: bool) -> OpenPort {
         OpenPort { address, local, proxy_protocol, connections: AtomicUsize::new(0) }
@@ -41,7 +46,7 @@ impl OpenPort {
 }
 
 impl ConnectionSlot {
-    fn port(&self) -> &std::sync::Arc<OpenPort> {
+    pub(crate) fn port(&self) -> &std::sync::Arc<OpenPort> {
         &self.0
     }
 }

@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use portcullis_model::{BindAddress, Locality, Model};
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, OpenLogError};
 
+use crate::admin;
 use crate::control::{Control, Controller};
+use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
-use crate::listen::inherited::Inherited;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{Bequest, Estate};
 use crate::shared::{Phase, Shared};
-use crate::telemetry::admin;
 
 /// How often the end of the last connection is looked for while draining.
 const DRAIN_POLL: Duration = Duration::from_millis(20);

@@ -2,7 +2,9 @@
 
 mod build;
 mod clusters;
+mod collectors;
 mod filters;
+mod l4;
 pub(crate) mod rule;
 mod samples;
 
@@ -14,11 +16,11 @@ use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use build::Builder;
 pub(crate) use clusters::Clusters;
+pub(crate) use collectors::{ExportChannel, PortLogs, Sinks};
 pub(crate) use filters::{BoundChain, ListenerChains};
+pub(crate) use l4::{L4Listener, L4Port};
 pub(crate) use rule::CompiledRule;
 
-use crate::l4::L4Port;
-use crate::telemetry::{PortLogs, Sinks};
 use crate::tls::TlsPort;
 
 /// Everything that the workers serve.

@@ -8,13 +8,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use portcullis_telemetry::WorkerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 pub(crate) use self::splice::Splicer;
 use crate::buffers::{BULK, InBuf, READ};
 use crate::timer::Timer;
-use crate::worker::Worker;
 
 /// One of a tunnel's two connections.
 pub(crate) trait Side: AsyncRead + AsyncWrite + Unpin {
@@ -63,8 +63,8 @@ enum Broken {
 }
 
 impl Pipe<'_> {
-    fn new(worker: &Worker, buffer: InBuf) -> Pipe<'_> {
-        Pipe { splicer: &worker.splicer, buffer, bulk: false, ended: false, shut: false, moved: 0 }
+    fn new(splicer: &Splicer, buffer: InBuf) -> Pipe<'_> {
+        Pipe { splicer, buffer, bulk: false, ended: false, shut: false, moved: 0 }
     }
 
     /// Whether something was taken from the source without being read.
@@ -126,15 +126,15 @@ impl Pipe<'_> {
 
 /// Serves an upgraded exchange to its end, and counts it; gives the bytes that came from the client and went to it.
 pub(crate) async fn upgraded(
-    worker: &Worker,
+    splicer: &Splicer,
+    metrics: &WorkerMetrics,
     client: &mut impl Side,
     from_client: InBuf,
     endpoint: &mut impl Side,
     from_endpoint: InBuf,
 ) -> (u64, u64) {
-    let metrics = &worker.metrics;
     metrics.tunnels.add(1);
-    let (moved, _) = run(worker, client, from_client, endpoint, from_endpoint, None).await;
+    let (moved, _) = run(splicer, client, from_client, endpoint, from_endpoint, None).await;
     metrics.bytes_received.add(moved.received);
     metrics.bytes_sent.add(moved.sent);
     (moved.received, moved.sent)
@@ -143,14 +143,14 @@ pub(crate) async fn upgraded(
 /// Passes bytes both ways to the end. With `idle`, silence of both sides for that long ends it; without, a tunnel is
 /// silent for as long as its users like.
 pub(crate) async fn run(
-    worker: &Worker,
+    splicer: &Splicer,
     client: &mut impl Side,
     from_client: InBuf,
     endpoint: &mut impl Side,
     from_endpoint: InBuf,
     idle: Option<(&Timer, Duration)>,
 ) -> (Moved, End) {
-    let (mut up, mut down) = (Pipe::new(worker, from_client), Pipe::new(worker, from_endpoint));
+    let (mut up, mut down) = (Pipe::new(splicer, from_client), Pipe::new(splicer, from_endpoint));
     let mut seen = None;
     let end = poll_fn(|cx| {
         let upward = up.poll(cx, client, endpoint);

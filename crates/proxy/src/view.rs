@@ -7,8 +7,7 @@ use std::sync::Arc;
 use portcullis_model::BindAddress;
 
 use crate::shared::Shared;
-use crate::tables::{Config, ServedPort};
-use crate::telemetry::Sinks;
+use crate::tables::{Config, ServedPort, Sinks};
 
 /// What a worker serves. Requests hold their version; nothing else holds an old one.
 #[derive(Default)]

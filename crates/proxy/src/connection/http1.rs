@@ -118,7 +118,8 @@ async fn switch(
     connection.timer.clear();
     let (mut stream, input) = http1.into_parts();
     let worker = &connection.worker;
-    (record.received, record.sent) = tunnel::upgraded(worker, &mut stream, input, &mut endpoint, more).await;
+    (record.received, record.sent) =
+        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, more).await;
     log(connection, &record);
 }
 

@@ -309,6 +309,13 @@ async fn switch(
     record: &mut Record,
 ) {
     let Some(mut stream) = http2.into_tunnel() else { return };
-    let moved = tunnel::upgraded(worker, &mut stream, InBuf::new(&worker.buffers), &mut endpoint, said);
+    let moved = tunnel::upgraded(
+        &worker.splicer,
+        &worker.metrics,
+        &mut stream,
+        InBuf::new(&worker.buffers),
+        &mut endpoint,
+        said,
+    );
     (record.received, record.sent) = moved.await;
 }

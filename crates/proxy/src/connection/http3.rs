@@ -162,7 +162,7 @@ async fn run(
 
 async fn revoked(admission: Option<&Admission>, worker: &Worker, address: &BindAddress) {
     match admission {
-        Some(admission) => admission.revoked(worker, address).await,
+        Some(admission) => worker.client_revoked(admission, address).await,
         None => pending().await,
     }
 }

@@ -14,7 +14,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::Treatment;
-use crate::upstream::{Cluster, LocalTarget, Taken, Wish};
+use crate::upstream::{BalancerInput, Cluster, LocalTarget, Taken, Wish};
 
 /// How often a client is looked for that cannot be heard to go.
 pub(super) const LOOK: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ pub(super) const LOOK: Duration = Duration::from_secs(1);
 pub(super) struct Attempts<'r> {
     pub(super) rule: &'r Treatment,
     pub(super) cluster: &'r Cluster,
-    taken: Taken,
+    pub(super) taken: Taken,
     /// When all of them have to be over.
     deadline: Option<Instant>,
     idempotent: bool,
@@ -50,7 +50,8 @@ impl<'r> Attempts<'r> {
         (rule, cluster): (&'r Treatment, &'r Cluster),
         started: Instant,
     ) -> Result<Attempts<'r>, ProxyError> {
-        let taken = around.worker.pools.take(cluster);
+        let input = BalancerInput { source: &around.client.address, headers: Some(&scratch.request.fields) };
+        let taken = around.worker.pools.take(cluster, input);
         let mut taken = taken
             .inspect_err(|error| cluster.log_failure(None, error.reason, &around.worker.shared.options))?;
         if let Some(target) = around.client.pinned.target_in(cluster.id) {

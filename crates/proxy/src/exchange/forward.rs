@@ -116,7 +116,7 @@ async fn attempt<D: Downstream>(
             pooled
         }
         // Apart, so that the task of a client's connection is no larger for it.
-        None => Box::pin(connect(around, down, &target, attempts.wish, &deadlines)).await?,
+        None => Box::pin(connect(around, down, &target, attempts, &deadlines)).await?,
     };
     let exchange = Exchange {
         around,
@@ -248,10 +248,10 @@ async fn connect<D: Downstream>(
     around: &Surroundings<'_>,
     down: &mut D,
     endpoint: &LocalTarget,
-    wish: Wish,
+    attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<Connected, ProxyError> {
-    let limit = around.worker.shared.options.limits.connect_timeout;
+    let (wish, limit) = (attempts.wish, attempts.taken.connect_timeout());
     let left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = left.map_or(limit, |left| left.min(limit)).max(Duration::from_millis(1));
     around.worker.metrics.upstream_connects.add(1);

@@ -10,7 +10,7 @@ use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::SessionRecord;
 use crate::timer::Timer;
-use crate::upstream::{Cluster, UpstreamStream};
+use crate::upstream::{BalancerInput, Cluster, UpstreamStream};
 use crate::worker::Worker;
 
 /// The backend whose turn it is among those of the route that takes a server name; noted in the record.
@@ -39,11 +39,14 @@ pub(crate) async fn datagrams(
     cluster: &Cluster,
     record: &mut SessionRecord,
 ) -> Result<(UdpSocket, u64), Reason> {
-    let taken = worker.pools.take(cluster).map_err(|error| error.reason)?;
+    let taken = worker
+        .pools
+        .take(cluster, BalancerInput { source: &record.client, headers: None })
+        .map_err(|error| error.reason)?;
     let endpoint = taken.endpoint().ok_or(Reason::NoEndpoint)?;
     record.endpoint = Some(Rc::clone(endpoint));
     record.attempts = 1;
-    let (timer, timeout) = (worker.timer(), worker.shared.options.limits.connect_timeout);
+    let (timer, timeout) = (worker.timer(), taken.connect_timeout());
     let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
         endpoint.target.health.note_failure(&error);
         error.reason
@@ -58,9 +61,12 @@ pub(crate) async fn connect(
     timer: &Timer,
     record: &mut SessionRecord,
 ) -> Result<UpstreamStream, Reason> {
-    let taken = worker.pools.take(cluster).map_err(|error| error.reason);
+    let taken = worker
+        .pools
+        .take(cluster, BalancerInput { source: &record.client, headers: None })
+        .map_err(|error| error.reason);
     let mut taken = taken.inspect_err(|reason| record.log_failure(*reason, worker))?;
-    let timeout = worker.shared.options.limits.connect_timeout;
+    let timeout = taken.connect_timeout();
     let mut failed = Reason::NoEndpoint;
     for _ in 0..taken.endpoints().min(2) {
         let Some(endpoint) = taken.endpoint() else { break };

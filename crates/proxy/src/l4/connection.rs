@@ -47,7 +47,7 @@ pub(super) async fn pass(
     let from_endpoint = InBuf::new(&worker.buffers);
     let idle = worker.shared.options.limits.tcp_idle_timeout;
     let idle = Some((&connection.timer, idle));
-    let (moved, end) = tunnel::run(worker, stream, input, &mut endpoint, from_endpoint, idle).await;
+    let (moved, end) = tunnel::run(&worker.splicer, stream, input, &mut endpoint, from_endpoint, idle).await;
     (record.received, record.sent) = (moved.received, moved.sent);
     match end {
         End::Closed => Reason::Ok,

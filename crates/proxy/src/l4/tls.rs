@@ -80,7 +80,8 @@ async fn forward(
         ListenerProtocol::TlsPassthrough(_) => Stream::Clear(stream),
         _ => {
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
-            let accepting = Box::pin(tls::accept(served, Prefixed::new(input.take(), stream)));
+            let accepting =
+                Box::pin(tls::accept(&served.table, &served.tls, Prefixed::new(input.take(), stream)));
             let established = within(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);
             Stream::Tls(established.stream)

@@ -6,10 +6,10 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::mpsc::{UnboundedSender, WeakUnboundedSender};
+use super::Accepted;
 
-use super::accept::Admitted;
-use crate::worker::Command;
+/// Sends a connection to a worker.
+type Inbox = Box<dyn Fn(std::net::TcpStream, Accepted) + Send + Sync>;
 
 /// Other workers that are looked at for a connection; each is a miss of the cache.
 const COMPARED: usize = 7;
@@ -25,7 +25,7 @@ pub(crate) struct Balance(Box<[Arc<Load>]>);
 struct Load {
     worker: usize,
     connections: AtomicUsize,
-    commands: OnceLock<WeakUnboundedSender<Command>>,
+    inbox: OnceLock<Inbox>,
 }
 
 /// A connection's part in a worker's load, from before it arrives there.
@@ -37,9 +37,9 @@ impl Balance {
     }
 
     /// Notes where a worker takes connections; it is not kept from ending by that.
-    pub(crate) fn enrol(&self, worker: usize, commands: &UnboundedSender<Command>) {
+    pub(crate) fn enrol(&self, worker: usize, inbox: Inbox) {
         if let Some(load) = self.0.get(worker) {
-            load.commands.get_or_init(|| commands.downgrade());
+            load.inbox.get_or_init(|| inbox);
         }
     }
 
@@ -80,9 +80,10 @@ impl Drop for Seat {
 }
 
 /// Gives a connection to the worker of its seat. Workers end together, and their connections with them.
-pub(super) fn hand_over(stream: std::net::TcpStream, admitted: Admitted) {
-    if let Some(commands) = admitted.seat.0.commands.get().and_then(WeakUnboundedSender::upgrade) {
-        let _ = commands.send(Command::Serve(stream, admitted));
+pub(crate) fn hand_over(stream: std::net::TcpStream, accepted: Accepted) {
+    let load = Arc::clone(&accepted.seat.0);
+    if let Some(inbox) = load.inbox.get() {
+        inbox(stream, accepted);
     }
 }
 

@@ -74,7 +74,7 @@ impl Crypto {
         let accepted = acceptor.accept().ok().flatten().ok_or(Reason::TlsHandshake)?;
         let config = self.shared.config();
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
-        let chosen = choose(served, &accepted.client_hello())?;
+        let chosen = choose(&served.table, &served.tls, &accepted.client_hello())?;
         let config = quic(Arc::clone(&chosen.config), self.suite).map_err(|_| Reason::Internal)?;
         Ok((chosen, config))
     }

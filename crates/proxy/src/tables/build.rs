@@ -9,9 +9,8 @@ use portcullis_routing::{PortTable, Scheme};
 use super::clusters::Clusters;
 use super::rule::Shares;
 use super::samples::samples;
-use super::{CompiledRule, Config, ServedPort};
+use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::options::ProxyOptions;
-use crate::telemetry::{ExportChannel, PortLogs, Sinks};
 use crate::upstream::{Cluster, EndpointSets, GatewayTls};
 
 /// Addresses that serve the same port share its table.

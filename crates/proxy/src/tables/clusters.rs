@@ -153,6 +153,10 @@ impl Held {
             }
         };
         self.set.update(self.endpoints.as_ref()?, at);
-        Some(targets.of(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client)))
+        Some(
+            targets
+                .of(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client))
+                .with_policy(&wanted.policy),
+        )
     }
 }

@@ -5,45 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_filters::grpc;
-use portcullis_http1::RequestHead;
-use portcullis_telemetry::{Batch, CapturePlan, ExportTarget, Exporter, MetricReader};
+use portcullis_telemetry::{Batch, Exporter, MetricReader};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::metrics;
 use crate::exchange;
-use crate::tables::Clusters;
-use crate::tables::rule::Backend;
-use crate::upstream::GatewayTls;
+use crate::tables::ExportChannel;
 use crate::worker::Worker;
 
 /// How long a batch waits for more items, and how long a stopping worker waits for its last exports.
 const LINGER: Duration = Duration::from_secs(1);
-
-/// What a port captures for its logs and traces.
-pub(crate) type PortLogs = CapturePlan<ExportChannel>;
-/// The collectors of a configuration.
-pub(crate) type Sinks = portcullis_telemetry::Sinks<ExportChannel>;
-
-/// A collector's backend, and the head of every export call to it.
-#[derive(Debug)]
-pub(crate) struct ExportChannel {
-    pub(crate) backend: Backend,
-    pub(crate) head: RequestHead,
-}
-
-impl ExportChannel {
-    /// `None` if the target's headers do not form a valid request; the error is logged.
-    pub(crate) fn open(target: &ExportTarget<'_>, clusters: &Clusters) -> Option<ExportChannel> {
-        let origin = &target.cluster.endpoints.origin;
-        let headers = target.headers.iter().map(|(name, value)| (name.as_str(), &**value));
-        let head = grpc::call(&format!("{}.{}", origin.name, origin.namespace), target.path, headers)
-            .inspect_err(|error| tracing::error!(collector = %origin, %error, "cannot export telemetry"))
-            .ok()?;
-        let backend = Backend::plain(target.cluster, clusters, &GatewayTls::of(target.listener));
-        Some(ExportChannel { backend, head })
-    }
-}
 
 /// Calls `write` with the worker's queue and the collectors of the current configuration.
 pub(super) fn with_exporter(worker: &Worker, write: impl FnOnce(&Exporter<'_, ExportChannel>)) {

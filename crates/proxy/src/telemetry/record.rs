@@ -10,10 +10,10 @@ use portcullis_model::Listener;
 use portcullis_routing::{Entry, Scheme};
 use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
 
-use super::{ExportChannel, PortLogs, with_exporter};
+use super::with_exporter;
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{CompiledRule, ServedPort};
+use crate::tables::{CompiledRule, ExportChannel, PortLogs, ServedPort};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 

@@ -1,16 +1,14 @@
 //! How a client got in at a guarded listener, and whether it still would.
 
 use std::cell::Cell;
-use std::pin::pin;
 
-use portcullis_model::{BindAddress, ListenerId};
+use portcullis_model::ListenerId;
 use rustls_pki_types::CertificateDer;
 
 use super::clients::Guard;
 use super::forwarded;
+use super::sessions::TlsPort;
 use crate::reason::Reason;
-use crate::view::Version;
-use crate::worker::Worker;
 
 /// How a client got in at a guarded listener.
 pub(crate) struct Admission {
@@ -54,27 +52,16 @@ impl Admission {
         self.leaving.get()
     }
 
-    /// Ready when the connection has to be cut: a while after a configuration came under which the client would not
-    /// get in. Meanwhile [`Admission::is_leaving`] says so, that it can end in its own way.
-    pub(crate) async fn revoked(&self, worker: &Worker, address: &BindAddress) {
-        loop {
-            let mut changed = pin!(worker.refreshed.notified());
-            changed.as_mut().enable();
-            if !self.holds(&worker.config(), address) {
-                break;
-            }
-            changed.await;
-        }
+    /// Marks the connection for a graceful close.
+    pub(crate) fn revoke(&self) {
         self.leaving.set(true);
-        tracing::debug!(listener = %self.listener, "a client's certificate is trusted no more");
-        tokio::time::sleep(worker.shared.options.limits.revoked_client_time).await;
+        tracing::debug!(listener = %self.listener, "client certificate is no longer trusted");
     }
 
-    /// Whether the listener, as it is now, would let the client in. One that is open lets everybody in, and one that
-    /// is gone has nothing to guard.
-    fn holds(&self, config: &Version, address: &BindAddress) -> bool {
-        let Some(served) = config.port(address) else { return true };
-        let Some(listener) = served.tls.get(&self.listener) else { return true };
+    /// Whether the listener, as it is now, would accept the client. A listener that was removed, or that no longer
+    /// validates client certificates, accepts it.
+    pub(crate) fn is_valid_on(&self, port: &TlsPort) -> bool {
+        let Some(listener) = port.get(&self.listener) else { return true };
         let Some(tls) = listener else { return false };
         match &tls.guard {
             None => true,

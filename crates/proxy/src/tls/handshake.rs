@@ -4,15 +4,16 @@ use std::io;
 use std::sync::Arc;
 
 use portcullis_model::{Alpn, Listener};
+use portcullis_routing::PortTable;
 use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::admission::Admission;
 use super::config::TlsListener;
+use super::sessions::TlsPort;
 use crate::reason::Reason;
 use crate::stream::{Clear, Tls};
-use crate::tables::ServedPort;
 
 /// A connection after its handshake.
 pub(crate) struct Established {
@@ -29,10 +30,14 @@ pub(crate) struct Established {
 
 /// Ends TLS on a connection. On an error the connection is to be dropped: for a server name that no listener takes
 /// nothing has been written, not even an alert, so that a scan learns nothing.
-pub(crate) async fn accept(served: &ServedPort, stream: Clear) -> Result<Established, Reason> {
+pub(crate) async fn accept<R>(
+    table: &PortTable<R>,
+    port: &TlsPort,
+    stream: Clear,
+) -> Result<Established, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(|_| Reason::TlsHandshake)?;
-    let Chosen { listener, tls, config } = choose(served, &start.client_hello())?;
+    let Chosen { listener, tls, config } = choose(table, port, &start.client_hello())?;
     let stream = start.into_stream(config).await.map_err(|error| reason(&error))?;
     let session = stream.get_ref().1;
     let (guard, only) = (tls.guard.as_ref(), tls.only);
@@ -65,11 +70,15 @@ pub(crate) struct Chosen {
 ///
 /// # Errors
 /// When no listener takes the server name, or the one that does cannot serve it.
-pub(crate) fn choose(served: &ServedPort, hello: &ClientHello<'_>) -> Result<Chosen, Reason> {
+pub(crate) fn choose<R>(
+    table: &PortTable<R>,
+    port: &TlsPort,
+    hello: &ClientHello<'_>,
+) -> Result<Chosen, Reason> {
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
-    let listener = served.table.listener_for_sni(name.as_deref()).ok_or(Reason::UnknownServerName)?;
+    let listener = table.listener_for_sni(name.as_deref()).ok_or(Reason::UnknownServerName)?;
     let listener = Arc::clone(listener.listener());
-    let tls = Arc::clone(served.tls.listener(&listener.id).ok_or(Reason::NoCertificate)?);
+    let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?);
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
     Ok(Chosen { listener, tls, config })
 }

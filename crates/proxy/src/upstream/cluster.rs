@@ -4,12 +4,14 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use hashbrown::HashMap;
-use portcullis_model::{ClusterKey, EndpointAddress, EndpointsKey, UpstreamProtocol};
+use portcullis_model::{ClusterKey, EndpointAddress, EndpointsKey, TrafficPolicy, UpstreamProtocol};
 
 use super::failures::FailureLog;
+use super::hash::ConsistentHash;
 use super::health::{EndpointSet, Health};
 use super::tls::TlsClient;
 use crate::reason::Reason;
@@ -40,6 +42,19 @@ pub(crate) struct ClusterTargets {
     pub(crate) used: Vec<Arc<Target>>,
     /// They take none, but keep what they have: they are ending, or others are nearer.
     pub(crate) kept: Vec<Arc<Target>>,
+    /// The cluster's hash policy, prepared for `used`.
+    pub(super) hash: Option<Arc<ConsistentHash>>,
+    /// Overrides the `connect-timeout` limit.
+    pub(super) connect_timeout: Option<Duration>,
+}
+
+impl ClusterTargets {
+    /// Adds the cluster's traffic policy, so that workers see it change together with the endpoints.
+    pub(crate) fn with_policy(self, policy: &TrafficPolicy) -> ClusterTargets {
+        let addresses = self.used.iter().map(|target| target.label.as_str());
+        let hash = ConsistentHash::new(&policy.load_balancer, addresses).map(Arc::new);
+        ClusterTargets { hash, connect_timeout: policy.connect_timeout, ..self }
+    }
 }
 
 /// Where requests to an endpoint go, and all that makes a connection to it different from others.

@@ -12,9 +12,10 @@ use super::cluster::{Cluster, Target};
 use super::connect::{self, Forbidden};
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::Dns;
+use super::hash::{BalancerInput, ConsistentHash};
 use super::health::Health;
 use super::http2::{ForTunnel, Links, Opener, Place, Settings, Turn};
-use super::taken::Taken;
+use super::picker::Taken;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
@@ -33,6 +34,7 @@ pub(crate) struct Pools {
     dns: Dns,
     forbidden: Forbidden,
     clock: Clock,
+    connect_timeout: Duration,
     idle_timeout: Duration,
     max_idle: usize,
     max_requests: usize,
@@ -43,7 +45,9 @@ pub(crate) struct Pools {
 pub(super) struct LocalCluster {
     version: Cell<u64>,
     targets: RefCell<Rc<[Rc<LocalTarget>]>>,
-    turn: Cell<usize>,
+    pub(super) hash: RefCell<Option<Arc<ConsistentHash>>>,
+    pub(super) connect_timeout: Cell<Duration>,
+    pub(super) turn: Cell<usize>,
     pub(super) requests: Cell<usize>,
     used: Cell<Instant>,
 }
@@ -134,6 +138,7 @@ impl Pools {
             dns: Dns::default(),
             forbidden,
             clock: clock.clone(),
+            connect_timeout: limits.connect_timeout,
             idle_timeout: limits.upstream_idle_timeout,
             max_idle: limits.upstream_idle_connections,
             max_requests: limits.upstream_requests,
@@ -142,14 +147,13 @@ impl Pools {
     }
 
     /// Takes a request's place at a backend.
-    pub(crate) fn take(&self, cluster: &Cluster) -> Result<Taken, ProxyError> {
+    pub(crate) fn take(&self, cluster: &Cluster, input: BalancerInput<'_>) -> Result<Taken, ProxyError> {
         let local = self.cluster(cluster);
         if local.requests.get() >= self.max_requests {
             return Err(connect::failed(Reason::UpstreamOverflow));
         }
         let targets = Rc::clone(&local.targets.borrow());
-        let turn = local.turn.replace(local.turn.get().wrapping_add(1));
-        Taken::new(local, targets, turn, &self.clock).ok_or(connect::failed(Reason::NoEndpoint))
+        Taken::new(local, targets, input, &self.clock).ok_or(connect::failed(Reason::NoEndpoint))
     }
 
     /// Takes note of endpoints that came or went since a request took its place.
@@ -173,6 +177,8 @@ impl Pools {
             Rc::new(LocalCluster {
                 version: Cell::new(u64::MAX),
                 targets: RefCell::new(Rc::default()),
+                hash: RefCell::default(),
+                connect_timeout: Cell::new(self.connect_timeout),
                 turn: Cell::new(0),
                 requests: Cell::new(0),
                 used: Cell::new(Instant::now()),
@@ -191,6 +197,8 @@ impl Pools {
         if is_new {
             let targets = cluster.targets();
             *local.targets.borrow_mut() = targets.used.iter().map(|target| self.endpoint(target)).collect();
+            local.hash.borrow_mut().clone_from(&targets.hash);
+            local.connect_timeout.set(targets.connect_timeout.unwrap_or(self.connect_timeout));
         }
         is_new
     }

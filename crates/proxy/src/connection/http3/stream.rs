@@ -114,7 +114,8 @@ async fn switch(
     let worker = &shared.worker;
     if let Some(mut tunnel) = Tunnel::begin(http3) {
         let from_client = InBuf::new(&worker.buffers);
-        let moved = tunnel::upgraded(worker, &mut tunnel, from_client, &mut endpoint, said);
+        let moved =
+            tunnel::upgraded(&worker.splicer, &worker.metrics, &mut tunnel, from_client, &mut endpoint, said);
         (record.received, record.sent) = moved.await;
     }
     match http3.broken() {

@@ -47,7 +47,7 @@ impl<H: Deref<Target: AsRef<Health>>> Rotation<'_, H> {
         place < health.standing(now).share(now, health.policy.slow_start)
     }
 
-    fn is_ejected(&self, index: usize, now: u64) -> bool {
+    pub(in crate::upstream) fn is_ejected(&self, index: usize, now: u64) -> bool {
         let standing = self.endpoints.get(index).map(|one| (**one).as_ref().standing(now));
         matches!(standing, Some(Standing::Ejected { .. }))
     }

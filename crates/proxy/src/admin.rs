@@ -16,10 +16,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
-use super::{endpoints, metrics};
-use crate::listen::inherited::Inherited;
+use crate::inherited::Inherited;
 use crate::proxy::StartError;
 use crate::shared::{Phase, Shared};
+use crate::telemetry::{endpoints, metrics};
 
 /// How long a client of the admin endpoint may take for a request and its answer.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -1,7 +1,9 @@
 //! A request's place at a backend.
 
 use std::rc::Rc;
+use std::time::Duration;
 
+use super::hash::{BalancerInput, ConsistentHash};
 use super::health::Rotation;
 use super::pool::{LocalCluster, LocalTarget};
 use crate::clock::Clock;
@@ -28,10 +30,18 @@ impl Taken {
     pub(super) fn new(
         cluster: Rc<LocalCluster>,
         targets: Rc<[Rc<LocalTarget>]>,
-        turn: usize,
+        input: BalancerInput<'_>,
         clock: &Clock,
     ) -> Option<Taken> {
-        let index = Rotation { endpoints: &targets, clock }.at(turn)?;
+        let hashed =
+            cluster.hash.borrow().as_ref().and_then(|hash| pick_by_hash(hash, input, &targets, clock));
+        let index = match hashed {
+            Some(index) => index,
+            None => {
+                let turn = cluster.turn.replace(cluster.turn.get().wrapping_add(1));
+                Rotation { endpoints: &targets, clock }.at(turn)?
+            }
+        };
         cluster.requests.set(cluster.requests.get() + 1);
         Some(Taken { cluster, targets, clock: clock.clone(), index, tried: Vec::new() })
     }
@@ -76,8 +86,25 @@ impl Taken {
         }
     }
 
+    /// The cluster's connect timeout, or else the `connect-timeout` limit.
+    pub(crate) fn connect_timeout(&self) -> Duration {
+        self.cluster.connect_timeout.get()
+    }
+
     /// How many endpoints there are.
     pub(crate) fn endpoints(&self) -> usize {
         self.targets.len()
     }
+}
+
+/// Skips ejected endpoints. Slow start does not apply, because it would move keys back and forth.
+#[inline(never)]
+fn pick_by_hash(
+    hash: &ConsistentHash,
+    input: BalancerInput<'_>,
+    targets: &[Rc<LocalTarget>],
+    clock: &Clock,
+) -> Option<usize> {
+    let (rotation, now) = (Rotation { endpoints: targets, clock }, clock.now());
+    hash.pick(input, |index| !rotation.is_ejected(index, now))
 }

@@ -9,19 +9,11 @@ use std::time::Instant;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use super::balance::{self, Seat};
-use super::{ConnectionSlot, OpenPort};
 use crate::connection;
+use crate::listen::{Accepted, OpenPort, balance};
 use crate::reason::Reason;
 use crate::shared::Shared;
 use crate::worker::Worker;
-
-/// What a connection holds from being accepted to its end.
-pub(crate) struct Admitted {
-    peer: SocketAddr,
-    slot: ConnectionSlot,
-    pub(super) seat: Seat,
-}
 
 /// Accepts at one socket until `closing` says so.
 pub(crate) async fn accept(
@@ -52,25 +44,25 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
         return;
     };
     let Some(seat) = worker.shared.balance.seat(worker.index) else { return };
-    let admitted = Admitted { peer, slot, seat };
-    if admitted.seat.worker() == worker.index {
-        return serve(worker, stream, admitted);
+    let accepted = Accepted { peer, slot, seat };
+    if accepted.seat.worker() == worker.index {
+        return serve(worker, stream, accepted);
     }
     match stream.into_std() {
-        Ok(stream) => balance::hand_over(stream, admitted),
+        Ok(stream) => balance::hand_over(stream, accepted),
         Err(error) => tracing::warn!(%peer, %error, "a connection cannot be given to another worker"),
     }
 }
 
 /// Serves a connection that another worker has accepted.
-pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, admitted: Admitted) {
+pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, accepted: Accepted) {
     match TcpStream::from_std(stream) {
-        Ok(stream) => serve(worker, stream, admitted),
+        Ok(stream) => serve(worker, stream, accepted),
         Err(_) => worker.metrics.refused(Reason::OutOfDescriptors), // the kernel watches no more
     }
 }
 
-fn serve(worker: &Rc<Worker>, stream: TcpStream, Admitted { peer, slot, seat }: Admitted) {
+fn serve(worker: &Rc<Worker>, stream: TcpStream, Accepted { peer, slot, seat }: Accepted) {
     let worker = Rc::clone(worker);
     tokio::task::spawn_local(async move {
         let _held = (seat, worker.open_connection());

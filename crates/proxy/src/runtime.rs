@@ -1,0 +1,181 @@
+//! A worker's thread: its Tokio runtime, its background tasks, and the commands that it receives.
+
+use std::io;
+use std::net::{TcpListener as StdListener, TcpStream, UdpSocket};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use portcullis_model::BindAddress;
+use tokio::net::TcpListener;
+use tokio::runtime::LocalOptions;
+use tokio::sync::{mpsc, watch};
+
+use crate::l4::udp;
+use crate::listen::{Accepted, OpenPort};
+use crate::shared::Shared;
+use crate::telemetry::export;
+use crate::upstream::Cluster;
+use crate::worker::Worker;
+use crate::{accept, quic};
+
+/// How often expired upstream connections are closed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a worker is told.
+pub(crate) enum Command {
+    /// Accept at this socket of a port's set.
+    Listen(Arc<OpenPort>, StdListener),
+    /// Serve a connection that another worker has accepted.
+    Serve(TcpStream, Accepted),
+    /// Serve the datagrams that come to this socket of a port's set.
+    Datagrams(Arc<OpenPort>, UdpSocket),
+    /// Serve QUIC at this place.
+    Quic(Box<quic::Place>),
+    /// Accept no more at a port, but for what is queued.
+    Close(BindAddress),
+    /// There is a new configuration: let go of the old one, and of endpoints that have gone from these backends, even
+    /// without requests.
+    Refresh(Arc<[Arc<Cluster>]>),
+    /// The phase has become [`Phase::Draining`]: accept no more and let idle connections look at it.
+    Drain,
+}
+
+/// A running worker; it ends when this is dropped.
+pub(crate) struct WorkerHandle {
+    commands: Option<mpsc::UnboundedSender<Command>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl WorkerHandle {
+    pub(crate) fn start(index: usize, shared: &Arc<Shared>) -> io::Result<WorkerHandle> {
+        let runtime = || {
+            tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())
+        };
+        let (commands, received) = mpsc::unbounded_channel();
+        let inbox = commands.downgrade(); // weak, so that it does not keep the worker running
+        let serve = move |stream, accepted| {
+            let _ = inbox.upgrade().map(|inbox| inbox.send(Command::Serve(stream, accepted)));
+        };
+        shared.balance.enrol(index, Box::new(serve));
+        let (ready, is_ready) = std::sync::mpsc::channel();
+        let shared = Arc::clone(shared);
+        let body = move || match runtime() {
+            Ok(runtime) => {
+                let _ = ready.send(Ok(()));
+                runtime.block_on(run(index, shared, received));
+            }
+            Err(error) => {
+                let _ = ready.send(Err(error));
+            }
+        };
+        let thread = std::thread::Builder::new().name(format!("worker-{index}")).spawn(body)?;
+        is_ready.recv().unwrap_or(Err(io::ErrorKind::Other.into()))?;
+        Ok(WorkerHandle { commands: Some(commands), thread: Some(thread) })
+    }
+
+    pub(crate) fn tell(&self, command: Command) {
+        // A worker that has ended needs to be told nothing.
+        let _ = self.commands.as_ref().map(|commands| commands.send(command));
+    }
+}
+
+impl Drop for WorkerHandle {
+    fn drop(&mut self) {
+        self.commands = None;
+        if let Some(thread) = self.thread.take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+async fn run(index: usize, shared: Arc<Shared>, commands: mpsc::UnboundedReceiver<Command>) {
+    let worker = Rc::new(Worker::new(index, shared));
+    tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
+    tokio::task::spawn_local(sweep(Rc::clone(&worker)));
+    let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
+    run_commands(Rc::clone(&worker), commands).await;
+    worker.exports.close();
+    let _ = exporting.await; // it ends by itself and has nothing to say
+}
+
+async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<Command>) {
+    let mut closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
+    let mut quic_closing: HashMap<BindAddress, watch::Sender<bool>> = HashMap::new();
+    while let Some(command) = commands.recv().await {
+        match command {
+            Command::Listen(port, listener) => match TcpListener::from_std(listener) {
+                Ok(listener) => {
+                    let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
+                    let closes = close.subscribe();
+                    tokio::task::spawn_local(accept::accept(Rc::clone(&worker), listener, port, closes));
+                }
+                Err(error) => {
+                    tracing::error!(address = %port.local, %error, "a socket cannot be accepted at");
+                }
+            },
+            Command::Serve(stream, accepted) => accept::take_over(&worker, stream, accepted),
+            Command::Datagrams(port, socket) => {
+                let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
+                tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));
+            }
+            Command::Quic(place) => {
+                let close = quic_closing.entry(place.port.address).or_insert_with(|| watch::channel(false).0);
+                // An endpoint that waits for its last connections goes on.
+                let _ = close.send(false);
+                if close.is_closed() {
+                    tokio::task::spawn_local(quic(Rc::clone(&worker), *place, close.subscribe()));
+                }
+            }
+            Command::Close(address) => {
+                if let Some(close) = quic_closing.get(&address) {
+                    let _ = close.send(true);
+                }
+                if let Some(close) = closing.remove(&address) {
+                    let _ = close.send(true);
+                }
+            }
+            Command::Refresh(clusters) => {
+                drop(worker.config());
+                worker.pools.refresh_all(&clusters);
+                worker.refreshed.notify_waiters();
+            }
+            Command::Drain => {
+                for (_, close) in closing.drain() {
+                    let _ = close.send(true);
+                }
+                for close in quic_closing.values() {
+                    let _ = close.send(true);
+                }
+                worker.wheel.wake_all();
+            }
+        }
+    }
+}
+
+async fn datagrams(
+    worker: Rc<Worker>,
+    socket: UdpSocket,
+    port: Arc<OpenPort>,
+    closes: watch::Receiver<bool>,
+) {
+    if let Err(error) = udp::serve(worker, socket, Arc::clone(&port), closes).await {
+        tracing::error!(address = %port.local, %error, "datagrams cannot be received");
+    }
+}
+
+async fn quic(worker: Rc<Worker>, place: quic::Place, closes: watch::Receiver<bool>) {
+    let local = place.port.local;
+    if let Err(error) = quic::serve(worker, place, closes).await {
+        tracing::error!(address = %local, %error, "HTTP/3 cannot be served");
+    }
+}
+
+async fn sweep(worker: Rc<Worker>) {
+    loop {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+        worker.pools.sweep();
+    }
+}

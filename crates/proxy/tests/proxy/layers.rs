@@ -1,0 +1,51 @@
+//! The modules of the crate follow the layers that `lib.rs` lists.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+/// The layer of each module, from the numbered list in the crate's documentation.
+fn layers(lib: &str) -> BTreeMap<&str, usize> {
+    let items = lib.lines().filter_map(|line| line.strip_prefix("//! ")?.split_once(". "));
+    let items = items.filter_map(|(number, text)| Some((number.parse::<usize>().ok()?, text)));
+    items
+        .flat_map(|(layer, text)| text.split('`').skip(1).step_by(2).map(move |name| (name, layer)))
+        .collect()
+}
+
+/// The code of a file or folder, without comment lines.
+fn code(path: &Path) -> String {
+    if let Ok(entries) = fs::read_dir(path) {
+        return entries.map(|entry| code(&entry.unwrap().path())).collect();
+    }
+    let text = fs::read_to_string(path).unwrap_or_default();
+    text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
+}
+
+/// The names that follow `crate::`, including those in a `crate::{…}` list.
+fn imports(code: &str) -> Vec<&str> {
+    let paths = code.split("crate::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
+        Some(list) => list.split(';').next().unwrap().split(',').collect(),
+        None => vec![rest],
+    });
+    paths.filter_map(|path| path.trim().split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
+}
+
+#[test]
+fn no_module_imports_from_a_higher_layer() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let lib = fs::read_to_string(source.join("lib.rs")).unwrap();
+    let layers = layers(&lib);
+    let modules = lib
+        .lines()
+        .filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';'));
+    let mut upward = Vec::new();
+    for module in modules {
+        let own = layers.get(module).unwrap_or_else(|| panic!("lib.rs puts `{module}` in no layer"));
+        let code = code(&source.join(format!("{module}.rs"))) + &code(&source.join(module));
+        let higher =
+            imports(&code).into_iter().filter(|name| layers.get(name).is_some_and(|layer| layer > own));
+        upward.extend(higher.map(|name| format!("{module} imports {name}")));
+    }
+    assert_eq!(upward, [""; 0]);
+}

@@ -1,0 +1,176 @@
+//! A cluster's traffic policy: consistent hashing and the connect timeout.
+
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_model::{HashKey, HeaderName, ListenerProtocol, LoadBalancer, Model, TrafficPolicy};
+use portcullis_proxy::{Clock, ProxyOptions};
+use socket2::{Domain, Socket, Type};
+
+use crate::support::backend::{full_backlog, nobody};
+use crate::support::model::tcp_route;
+use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+fn http(addresses: &[SocketAddr]) -> Gateway {
+    Gateway::new().http("", Rules::new().to("/", "web")).backend("web", addresses)
+}
+
+fn tcp(addresses: &[SocketAddr]) -> Gateway {
+    Gateway::new().below("", ListenerProtocol::Tcp(vec![tcp_route(&[("web", 1)])])).backend("web", addresses)
+}
+
+/// The gateway's model, with this policy on every cluster.
+fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
+    let before = gateway.model();
+    let mut model = Model::clone(&before);
+    for (key, cluster) in before.clusters.iter() {
+        let cluster =
+            portcullis_model::Cluster { policy: policy.clone(), ..Arc::unwrap_or_clone(Arc::clone(cluster)) };
+        Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(cluster));
+    }
+    Arc::new(model)
+}
+
+/// A proxy with two workers whose own connect timeout is longer than a test waits.
+fn start(gateway: &Gateway, policy: &TrafficPolicy) -> Running {
+    let mut options = ProxyOptions { workers: 2, clock: Clock::manual(), ..Running::options() };
+    options.limits.connect_timeout = PATIENCE * 10;
+    let mut running = Running::idle(options);
+    running.apply(&model(gateway, policy));
+    running
+}
+
+fn hash_by(key: HashKey) -> TrafficPolicy {
+    TrafficPolicy { load_balancer: LoadBalancer::ConsistentHash(key), ..TrafficPolicy::default() }
+}
+
+fn hash_by_user() -> TrafficPolicy {
+    hash_by(HashKey::Header(HeaderName::new("x-user").unwrap()))
+}
+
+/// The backend of each of 100 users, each on a new connection.
+fn backends_of_users(running: &Running) -> Vec<String> {
+    let request = |user| running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX-User: {user}\r\n\r\n")).body;
+    (0..100).map(request).collect()
+}
+
+fn distinct(names: &[String]) -> Vec<&str> {
+    names.iter().map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Connects from 127.0.0.`host`.
+fn connect_from(host: u8, running: &Running) -> TcpStream {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, host], 0)).into()).unwrap();
+    socket.connect(&running.address().into()).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.into()
+}
+
+fn read_all(mut stream: TcpStream) -> String {
+    let mut text = String::new();
+    stream.read_to_string(&mut text).unwrap();
+    text
+}
+
+#[test]
+fn a_header_value_selects_the_same_endpoint_on_every_connection_and_proxy() {
+    let backends = NAMES.map(Backend::named);
+    let gateway = http(&backends.each_ref().map(|backend| backend.address));
+    let (one, other) = (start(&gateway, &hash_by_user()), start(&gateway, &hash_by_user()));
+    let placed = backends_of_users(&one);
+    assert_eq!(distinct(&placed), NAMES);
+    assert_eq!(backends_of_users(&one), placed);
+    assert_eq!(backends_of_users(&other), placed);
+}
+
+#[test]
+fn requests_without_the_header_use_round_robin() {
+    let backends = NAMES.map(Backend::named);
+    let running = start(&http(&backends.each_ref().map(|backend| backend.address)), &hash_by_user());
+    let mut client = running.client();
+    assert_eq!(distinct(&[(); 3].map(|()| client.get("a", "/").body)), NAMES);
+}
+
+#[test]
+fn removing_an_endpoint_moves_only_its_own_keys() {
+    let backends = NAMES.map(Backend::named);
+    let addresses = backends.each_ref().map(|backend| backend.address);
+    let mut running = start(&http(&addresses), &hash_by_user());
+    let before = backends_of_users(&running);
+    running.apply(&model(&http(&addresses[..2]), &hash_by_user()));
+    let after = backends_of_users(&running);
+    assert_eq!(distinct(&after), ["a", "b"]);
+    assert_eq!(before.iter().zip(&after).find(|(before, after)| *before != "c" && before != after), None);
+}
+
+#[test]
+fn the_keys_of_an_ejected_endpoint_go_where_they_would_without_it() {
+    let (a, b) = (Backend::named("a"), Backend::named("b"));
+    let running = start(&http(&[a.address, b.address, nobody()]), &hash_by_user());
+    assert_eq!(distinct(&backends_of_users(&running)), ["a", "b"], "failed connects try another endpoint");
+    let without = start(&http(&[a.address, b.address]), &hash_by_user());
+    assert_eq!(backends_of_users(&running), backends_of_users(&without));
+    assert!(running.metrics().contains("\nportcullis_upstream_connect_failures_total 5\n"));
+}
+
+#[test]
+fn a_changed_policy_applies_to_open_connections() {
+    let backends = NAMES.map(Backend::named);
+    let gateway = http(&backends.each_ref().map(|backend| backend.address));
+    let mut running = start(&gateway, &TrafficPolicy::default());
+    let mut client = running.client();
+    let mut backends_used = || distinct(&[(); 3].map(|()| client.get("a", "/").body)).len();
+    assert_eq!(backends_used(), 3);
+    running.apply(&model(&gateway, &hash_by(HashKey::SourceAddress)));
+    assert_eq!(backends_used(), 1);
+    running.apply(&gateway.model());
+    assert_eq!(backends_used(), 3);
+}
+
+#[test]
+fn a_source_address_selects_the_same_endpoint_for_every_request() {
+    let backends = NAMES.map(Backend::named);
+    let gateway = http(&backends.each_ref().map(|backend| backend.address));
+    let running = start(&gateway, &hash_by(HashKey::SourceAddress));
+    let request = |host| Client::over(connect_from(host, &running)).get("a", "/").body;
+    let placed: Vec<String> = (1..=61).map(request).collect();
+    assert_eq!(distinct(&placed), NAMES);
+    assert_eq!((1..=61).map(request).collect::<Vec<_>>(), placed);
+}
+
+#[test]
+fn a_source_address_selects_the_same_endpoint_for_every_tcp_connection() {
+    let backends = NAMES.map(|name| Backend::scripted(move |connection| connection.write(name)));
+    let gateway = tcp(&backends.each_ref().map(|backend| backend.address));
+    let running = start(&gateway, &hash_by(HashKey::SourceAddress));
+    let connect = |host| read_all(connect_from(host, &running));
+    let placed: Vec<String> = (1..=61).map(connect).collect();
+    assert_eq!(distinct(&placed), NAMES);
+    assert_eq!((1..=61).map(connect).collect::<Vec<_>>(), placed);
+}
+
+#[test]
+fn the_connect_timeout_of_a_cluster_replaces_the_limit() {
+    let (_backlog, address) = full_backlog();
+    let policy =
+        TrafficPolicy { connect_timeout: Some(Duration::from_millis(50)), ..TrafficPolicy::default() };
+    let running = start(&http(&[address]), &policy);
+    assert_eq!(running.client().get("a", "/").status, 504);
+    eventually(|| {
+        running.metrics().contains("portcullis_requests_total{reason=\"connect_timeout\"} 1\n").then_some(())
+    });
+    let running = start(&tcp(&[address]), &policy);
+    assert_eq!(read_all(connect_from(1, &running)), "");
+    eventually(|| {
+        running
+            .metrics()
+            .contains("portcullis_sessions_total{protocol=\"tcp\",reason=\"connect_timeout\"} 1\n")
+            .then_some(())
+    });
+}
