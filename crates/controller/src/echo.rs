@@ -5,12 +5,30 @@ mod handler;
 mod query;
 mod udp;
 
+use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use portcullis_http_server::Config;
+use tokio::net::TcpListener;
+
+use crate::Failure;
 use crate::signals::Signals;
-use crate::{Failure, server};
 pub(crate) use backends::StandIns;
 use handler::EchoAnswers;
+
+const CONFIG: Config = Config {
+    max_head_bytes: 64 * 1024,
+    max_headers: 256,
+    buffered_body_bytes: Some(64 * 1024),
+    // Longer than any upstream pool keeps an idle connection.
+    idle_timeout: Duration::from_secs(75),
+    max_connection_duration: None,
+    keep_alive: true,
+    // For backends with appProtocol kubernetes.io/h2c.
+    http2: true,
+    accept_backoff: Duration::from_millis(100),
+};
 
 /// Serves on `address` until SIGTERM or SIGINT. Calls `on_listening` with the bound address first.
 ///
@@ -20,12 +38,29 @@ pub async fn run(
     address: SocketAddr,
     on_listening: impl FnOnce(SocketAddr) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let listener = server::bind(address).await?;
+    let listener = bind(address).await?;
     on_listening(listener.local_addr().unwrap_or(address))?;
     let mut signals = Signals::listen()?;
     tokio::select! {
-        () = server::serve(listener, EchoAnswers::default()) => {}
+        () = serve(listener, EchoAnswers::default()) => {}
         () = signals.end() => {}
     }
     Ok(())
+}
+
+async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+    TcpListener::bind(address).await.map_err(|error| {
+        let hint = match error.kind() {
+            io::ErrorKind::AddrInUse => "another process has it (`ss -ltnp` names it); choose another port",
+            io::ErrorKind::AddrNotAvailable => "choose an address of this machine",
+            io::ErrorKind::PermissionDenied => "ports under 1024 need privileges; choose a higher one",
+            _ => "choose another address",
+        };
+        Failure::new(format!("cannot listen on {address}: {error}")).hint(hint)
+    })
+}
+
+/// Serves until dropped.
+async fn serve(listener: TcpListener, handler: EchoAnswers) {
+    portcullis_http_server::serve(listener, CONFIG, handler, std::future::pending::<()>()).await;
 }

@@ -21,7 +21,7 @@ mod native;
 mod overrides;
 mod reconciler;
 mod remote_proxy;
-mod server;
+
 mod signals;
 mod standalone;
 mod systemd;

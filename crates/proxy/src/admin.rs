@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use portcullis_http1::{
-    ConnectionField, Framing, HeadLimits, Method, RequestHead, RequestParser, ResponseHead, Version,
-    write_response,
-};
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method};
+use portcullis_http_server::{Config, Handler, Request, Response, response};
 use portcullis_model::Exposition;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+
+use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use crate::inherited::Inherited;
@@ -21,10 +21,12 @@ use crate::proxy::StartError;
 use crate::shared::{Phase, Shared};
 use crate::telemetry::{endpoints, metrics};
 
-/// How long a client of the admin endpoint may take for a request and its answer.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Heads of requests to the admin endpoint are small.
-const HEAD: HeadLimits = HeadLimits { block: 8 * 1024, fields: 64 };
+/// How long a connection may last. It carries one request.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The largest request head, in bytes.
+const MAX_HEAD_BYTES: usize = 8 * 1024;
+/// The most header fields in a request.
+const MAX_HEADERS: usize = 64;
 
 /// The bound admin address.
 pub(crate) struct AdminSocket {
@@ -43,7 +45,7 @@ impl AdminSocket {
     }
 }
 
-/// Binds the admin address, unless a socket of it is inherited.
+/// Binds the admin address, unless a socket for it was inherited.
 pub(crate) fn bind(address: SocketAddr, inherited: &mut Inherited) -> Result<AdminSocket, StartError> {
     let mut bind = || {
         let listener = match inherited.take(address).pop() {
@@ -57,98 +59,79 @@ pub(crate) fn bind(address: SocketAddr, inherited: &mut Inherited) -> Result<Adm
     bind().map_err(|error| StartError::Admin(address, error))
 }
 
-/// Serves until `closing` ends.
-pub(crate) async fn serve(socket: AdminSocket, shared: Arc<Shared>, mut closing: oneshot::Receiver<()>) {
+/// Serves until `closing` completes.
+pub(crate) async fn serve(socket: AdminSocket, shared: Arc<Shared>, closing: oneshot::Receiver<()>) {
     let listener = match TcpListener::from_std(socket.listener) {
         Ok(listener) => listener,
-        Err(error) => return tracing::error!(%error, "the admin endpoint cannot be served"),
+        Err(error) => return tracing::error!(%error, "cannot serve the admin endpoint"),
     };
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            _ = &mut closing => return,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, _)) => {
-                let shared = Arc::clone(&shared);
-                tokio::spawn(async move {
-                    // A client that goes away, or takes too long, is no matter here.
-                    let _ = tokio::time::timeout(PATIENCE, exchange(stream, &shared)).await;
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "the admin endpoint cannot accept");
-                tokio::time::sleep(shared.options.limits.accept_pause).await;
-            }
+    let config = Config {
+        max_head_bytes: MAX_HEAD_BYTES,
+        max_headers: MAX_HEADERS,
+        buffered_body_bytes: None,
+        idle_timeout: TIMEOUT,
+        max_connection_duration: Some(TIMEOUT),
+        keep_alive: false,
+        http2: false,
+        accept_backoff: shared.options.limits.accept_pause,
+    };
+    portcullis_http_server::serve(listener, config, AdminHandler(shared), closing).await;
+}
+
+struct AdminHandler(Arc<Shared>);
+
+impl Handler for AdminHandler {
+    async fn handle(&self, request: Request) -> Response {
+        let (status, content_type, body) = route(&request.head, &self.0);
+        if let Some(Exposition::Gzip(min_bytes)) = self.0.config().sinks.exposition
+            && status == 200
+            && body.len() as u64 >= min_bytes
+            && accepts_gzip(&request.head.headers)
+            && let Ok(compressed) = gzip(body.as_bytes())
+        {
+            let mut response = response(status, content_type, compressed);
+            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            return response;
         }
+        response(status, content_type, body)
     }
 }
 
-/// One request and its answer; then the connection ends.
-async fn exchange(mut stream: TcpStream, shared: &Shared) -> io::Result<()> {
-    let (mut parser, mut head, mut input) = (RequestParser::new(HEAD), RequestHead::new(), Vec::new());
-    let (status, content_type, body) = loop {
-        match parser.parse(&input, &mut head) {
-            Ok(Some(_)) => break answer(&head, shared),
-            Ok(None) if stream.read_buf(&mut input).await? == 0 => return Ok(()),
-            Ok(None) => {}
-            Err(error) => break (error.status(), TEXT, format!("{error}\n")),
-        }
-    };
-    let mut response = ResponseHead::new();
-    response.start(Version::Http11, status);
-    response.fields.push(b"content-type", content_type.as_bytes());
-    let mut body = body.into_bytes();
-    if let Some(Exposition::Gzip(least)) = shared.config().sinks.exposition
-        && status == 200
-        && body.len() as u64 >= least
-        && takes_gzip(&head)
-    {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-        packed.write_all(&body)?;
-        body = packed.finish()?;
-        response.fields.push(b"content-encoding", b"gzip");
-    }
-    let mut out = Vec::new();
-    let framing = Framing::Length(body.len() as u64);
-    write_response(&mut out, &response, framing, ConnectionField::Close, b"");
-    if head.method() != Method::Head {
-        out.extend_from_slice(&body);
-    }
-    stream.write_all(&out).await?;
-    stream.shutdown().await
+fn gzip(body: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(body)?;
+    encoder.finish()
 }
 
-/// Whether `Accept-Encoding` names gzip, and not as what is unwanted (RFC 9110 §12.5.3).
-fn takes_gzip(head: &RequestHead) -> bool {
-    let lists = head.fields.get_all(b"accept-encoding").filter_map(|list| std::str::from_utf8(list).ok());
+/// Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 §12.5.3).
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).any(|coding| {
         let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
         name.trim().eq_ignore_ascii_case("gzip") && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
     })
 }
 
-/// Of words and of metrics (the text format of Prometheus).
+/// The content type of plain text and of metrics (the Prometheus text format).
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The status, type and body of an answer.
-fn answer(head: &RequestHead, shared: &Shared) -> (u16, &'static str, String) {
-    if !matches!(head.method(), Method::Get | Method::Head) {
+/// The status, content type and body of the response.
+fn route(head: &Parts, shared: &Shared) -> (u16, &'static str, String) {
+    if !matches!(head.method, Method::GET | Method::HEAD) {
         return (405, TEXT, "only GET and HEAD\n".into());
     }
-    match head.path() {
-        b"/livez" => (200, TEXT, "ok\n".into()),
-        b"/readyz" => match shared.phase() {
+    match head.uri.path() {
+        "/livez" => (200, TEXT, "ok\n".into()),
+        "/readyz" => match shared.phase() {
             Phase::Starting => (503, TEXT, "no configuration yet\n".into()),
             Phase::Serving => (200, TEXT, "ok\n".into()),
             Phase::Leaving | Phase::Draining => (503, TEXT, "draining\n".into()),
         },
-        b"/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
+        "/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
             (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())
         }
-        b"/metrics" => (200, TEXT, metrics::render(shared)),
-        b"/endpoints" => match serde_json::to_string(&endpoints::report(shared)) {
+        "/metrics" => (200, TEXT, metrics::render(shared)),
+        "/endpoints" => match serde_json::to_string(&endpoints::report(shared)) {
             Ok(report) => (200, "application/json", format!("{report}\n")),
             Err(error) => (500, TEXT, format!("{error}\n")),
         },

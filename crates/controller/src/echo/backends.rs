@@ -15,7 +15,6 @@ use super::handler::{EchoAnswers, StandsFor};
 use super::udp;
 use crate::Failure;
 use crate::address::reachable;
-use crate::server;
 
 /// The label that says who wrote an EndpointSlice, and our value of it.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "echo.portcullis.dev");
@@ -106,10 +105,10 @@ impl StandIns {
         }
         let (address, task) = match transport {
             Transport::Tcp => {
-                let listener = server::bind(at).await?;
+                let listener = super::bind(at).await?;
                 let service = format!("{}/{}", key.namespace, key.name);
                 let answers = EchoAnswers { stands_for: Some(StandsFor { service, port }) };
-                (listener.local_addr(), tokio::spawn(server::serve(listener, answers)))
+                (listener.local_addr(), tokio::spawn(super::serve(listener, answers)))
             }
             Transport::Udp => {
                 let socket = udp::bind(at).await?;

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_http1::Fields;
+use http::HeaderMap;
+use http::header::HOST;
+use portcullis_http_server::{Handler, Request, Response, response};
 use serde::Serialize;
 
 use super::query::Wish;
-use crate::server::{Answer, Request, Response};
 
 /// The Service whose instance an echo pretends to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -53,29 +54,30 @@ enum Values {
     Many(Vec<String>),
 }
 
-impl Answer for EchoAnswers {
-    const HTTP2: bool = true; // for backends of appProtocol kubernetes.io/h2c
-
-    async fn answer(&self, request: Request) -> Response {
-        let wish = Wish::of(&request.head.query().map(text).unwrap_or_default());
+impl Handler for EchoAnswers {
+    async fn handle(&self, request: Request) -> Response {
+        let wish = Wish::of(request.head.uri.query().unwrap_or_default());
         if !wish.delay.is_zero() {
             tokio::time::sleep(wish.delay).await;
         }
-        Response::json(wish.status, &self.echo(&request))
+        let mut body = serde_json::to_vec_pretty(&self.echo(&request)).unwrap_or_default();
+        body.push(b'\n');
+        response(wish.status, "application/json", body)
     }
 }
 
 impl EchoAnswers {
     fn echo(&self, request: &Request) -> Echoed<'_> {
         let Request { head, body, body_bytes, trailers, remote } = request;
+        let host_header = || head.headers.get(HOST).map(|host| text(host.as_bytes()));
         let has_body = *body_bytes > 0;
         Echoed {
             stands_for: self.stands_for.as_ref(),
-            method: text(head.method_name()),
-            path: text(head.path()),
-            query: head.query().map(text),
-            host: head.authority().map(text).unwrap_or_default(),
-            headers: by_name(&head.fields),
+            method: head.method.to_string(),
+            path: head.uri.path().to_owned(),
+            query: head.uri.query().map(str::to_owned),
+            host: head.uri.authority().map(ToString::to_string).or_else(host_header).unwrap_or_default(),
+            headers: by_name(&head.headers),
             body: has_body.then(|| text(body)),
             body_bytes: has_body.then_some(*body_bytes),
             trailers: by_name(trailers),
@@ -89,10 +91,10 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn by_name(fields: &Fields) -> BTreeMap<String, Values> {
+fn by_name(fields: &HeaderMap) -> BTreeMap<String, Values> {
     let mut sorted: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (name, value, _) in fields.iter() {
-        sorted.entry(text(name).to_ascii_lowercase()).or_default().push(text(value));
+    for (name, value) in fields {
+        sorted.entry(name.to_string()).or_default().push(text(value.as_bytes()));
     }
     sorted
         .into_iter()
@@ -108,20 +110,17 @@ fn by_name(fields: &Fields) -> BTreeMap<String, Values> {
 
 #[cfg(test)]
 mod tests {
-    use portcullis_http1::{HeadLimits, RequestHead, RequestParser};
+
     use serde_json::json;
 
     use super::*;
 
-    fn request(head: &[u8], body: &[u8]) -> Request {
-        let mut parsed = RequestHead::new();
-        let length = RequestParser::new(HeadLimits::default()).parse(head, &mut parsed).unwrap();
-        assert_eq!(length, Some(head.len()));
+    fn request(head: http::request::Builder, body: &[u8]) -> Request {
         Request {
-            head: parsed,
+            head: head.body(()).unwrap().into_parts().0,
             body: body.to_vec(),
             body_bytes: body.len() as u64,
-            trailers: Fields::new(),
+            trailers: HeaderMap::new(),
             remote: "192.0.2.1:5555".parse().unwrap(),
         }
     }
@@ -130,7 +129,11 @@ mod tests {
     fn a_request_is_answered_as_it_came() {
         let echo = EchoAnswers { stands_for: Some(StandsFor { service: "shop/cart".into(), port: 80 }) };
         let asked = request(
-            b"POST /a%20b?x=1&x=2 HTTP/1.1\r\nHost: shop.test:81\r\nAccept: a\r\nX-Two: 1\r\nx-two: 2\r\n\r\n",
+            http::Request::post("/a%20b?x=1&x=2")
+                .header("Host", "shop.test:81")
+                .header("Accept", "a")
+                .header("X-Two", "1")
+                .header("x-two", "2"),
             b"hi",
         );
         assert_eq!(
@@ -146,7 +149,7 @@ mod tests {
 
     #[test]
     fn nobody_is_named_where_it_stands_for_nobody() {
-        let plain = request(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n", b"");
+        let plain = request(http::Request::get("/").header("Host", "a"), b"");
         assert_eq!(
             serde_json::to_value(EchoAnswers::default().echo(&plain)).unwrap(),
             json!({"method": "GET", "path": "/", "host": "a", "headers": {"host": "a"}, "remote": "192.0.2.1:5555"})

@@ -1,0 +1,79 @@
+//! A small HTTP server on hyper, for the admin endpoint and the echo backend.
+//!
+//! It is not part of the data plane: a [`Handler`] gets a whole request and returns a whole response.
+//!
+//! Start with [`serve`] and [`Config`]. `connection` picks the HTTP version, `message` converts requests and responses, and `idle`
+//! is the idle timeout.
+#![forbid(unsafe_code)]
+
+mod connection;
+mod idle;
+mod message;
+#[cfg(test)]
+mod tests;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+pub use message::{Request, Response, response};
+
+/// Produces the response to a request.
+pub trait Handler: Send + Sync + 'static {
+    /// Handles one request. The server sets `Content-Length`, and omits the body for HEAD, 204 and 304.
+    fn handle(&self, request: Request) -> impl Future<Output = Response> + Send;
+}
+
+/// Limits and timeouts.
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    /// The largest HTTP/1 request head, in bytes. A larger one gets 431.
+    pub max_head_bytes: usize,
+    /// The most header fields in an HTTP/1 request. More get 431.
+    pub max_headers: usize,
+    /// How many bytes of a request body the handler gets; the rest is read and counted. With `None` the body is not read.
+    pub buffered_body_bytes: Option<usize>,
+    /// How long a connection may go without reading or writing a byte, and how long an HTTP/2 stream may last.
+    pub idle_timeout: Duration,
+    /// How long a connection may last in total.
+    pub max_connection_duration: Option<Duration>,
+    /// Whether an HTTP/1 connection may carry more than one request.
+    pub keep_alive: bool,
+    /// Whether to accept HTTP/2 with prior knowledge (h2c, RFC 9113 §3.3).
+    pub http2: bool,
+    /// How long to wait after `accept` fails, usually for lack of file descriptors.
+    pub accept_backoff: Duration,
+}
+
+/// Accepts and serves connections until `shutdown` completes; open connections then run to their end.
+///
+/// Dropping the future closes all connections instead.
+pub async fn serve(listener: TcpListener, config: Config, handler: impl Handler, shutdown: impl Future) {
+    let (handler, mut shutdown) = (Arc::new(handler), pin!(shutdown));
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        let accepted = tokio::select! {
+            biased;
+            _ = &mut shutdown => return connections.detach_all(),
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
+            Ok((stream, remote)) => {
+                let handler = Arc::clone(&handler);
+                connections.spawn(async move {
+                    if let Err(error) = connection::serve(stream, remote, config, handler).await {
+                        tracing::debug!(%remote, %error, "connection closed with an error");
+                    }
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, local = ?listener.local_addr().ok(), "cannot accept a connection");
+                tokio::time::sleep(config.accept_backoff).await;
+            }
+        }
+    }
+}
