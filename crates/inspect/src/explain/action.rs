@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use portcullis_model::{
     Action, AuthProtocol, Cors, Endpoint, EndpointState, Endpoints, ExternalAuth, Failure, Filter,
-    HeaderModifier, Listed, Listener, Locality, Model, Origins, PathRewrite, Redirect, RedirectPortTooHigh,
-    Retry, RewriteUrl, Rule, Selection, Target, Timeouts, WeightedBackend,
+    FilterChain, HeaderModifier, Listed, Listener, Locality, Model, Origins, PathRewrite, Redirect,
+    RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection, Target, Timeouts, WeightedBackend,
 };
 use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
@@ -35,7 +35,7 @@ pub(super) fn note<H: HeaderSource + ?Sized>(
 ) {
     let rule = matched.entry().rule();
     let url = Url { authority: question.authority(), path: request.path, prefix_len: matched.prefix_len() };
-    answer.filters = rule.filters.iter().map(|filter| url.view(filter, question)).collect();
+    answer.filters = url.views(&listener.filter_chain(rule, None).rule, question);
     answer.timeouts = timeouts(&rule.timeouts);
     answer.retry = rule.retry.as_ref().map(retry);
     match &rule.action {
@@ -54,8 +54,10 @@ pub(super) fn note<H: HeaderSource + ?Sized>(
         }
         Action::Forward(forward) => {
             let total: u64 = forward.backends.iter().map(|backend| u64::from(backend.weight)).sum();
-            let views =
-                forward.backends.iter().map(|backend| view(model, rule, backend, total, (&url, question)));
+            let views = forward
+                .backends
+                .iter()
+                .map(|backend| view(model, (listener, rule), backend, total, (&url, question)));
             answer.backends = views.collect();
             answer.outcome = Outcome::Forward;
             note_if_none_takes_requests(answer);
@@ -105,7 +107,7 @@ fn note_if_none_takes_requests(answer: &mut Answer) {
 
 fn view(
     model: &Model,
-    rule: &Rule,
+    (listener, rule): (&Listener, &Rule),
     backend: &WeightedBackend,
     total: u64,
     (url, question): (&Url<'_>, &Question),
@@ -127,13 +129,14 @@ fn view(
     };
     let (status, reason, message) = refusal
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
-    let (host, path) = url.forwarded(rule, backend);
+    let chain = listener.filter_chain(rule, Some(backend));
+    let (host, path) = url.forwarded(&chain);
     BackendView {
         object: Object::of(&backend.origin),
         port: backend.port,
         weight: backend.weight,
         share: f64::from(backend.weight) * 100.0 / (total.max(1) as f64),
-        filters: backend.filters.iter().map(|filter| url.view(filter, question)).collect(),
+        filters: url.views(&chain.backend, question),
         host,
         path,
         endpoints,
@@ -162,6 +165,10 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, at: &Locality) -> Vec<Endpoi
 }
 
 impl Url<'_> {
+    fn views(&self, filters: &[&Filter], question: &Question) -> Vec<FilterView> {
+        filters.iter().map(|filter| self.view(filter, question)).collect()
+    }
+
     fn view(&self, filter: &Filter, question: &Question) -> FilterView {
         match filter {
             Filter::RequestHeaders(modifier) => FilterView::RequestHeaderModifier(headers(modifier)),
@@ -203,8 +210,8 @@ impl Url<'_> {
     }
 
     /// Host and path that a backend sees: of two changes its own holds, for both mean what the rule matched.
-    fn forwarded(&self, rule: &Rule, backend: &WeightedBackend) -> (String, String) {
-        let filters = || backend.filters.iter().rev().chain(rule.filters.iter().rev());
+    fn forwarded(&self, chain: &FilterChain<'_>) -> (String, String) {
+        let filters = || chain.rule.iter().chain(&chain.backend).rev().copied();
         let host = filters().find_map(Filter::host).unwrap_or(self.authority);
         let path = filters().filter_map(rewrite).find_map(|rewrite| rewrite.path.as_ref());
         (host.to_owned(), path.map_or_else(|| self.path.to_owned(), |change| self.rewritten(change)))
@@ -227,7 +234,12 @@ impl Url<'_> {
 fn rewrite(filter: &Filter) -> Option<&RewriteUrl> {
     match filter {
         Filter::Rewrite(rewrite) => Some(rewrite),
-        _ => None,
+        Filter::RequestHeaders(_)
+        | Filter::ResponseHeaders(_)
+        | Filter::Cors(_)
+        | Filter::Mirror(_)
+        | Filter::Auth(_)
+        | Filter::Compression(_) => None,
     }
 }
 

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, Certificate, Cluster, ClusterKey, Cors, Endpoint,
     EndpointAddress, EndpointState, Endpoints, EndpointsKey, ExternalAuth, Failure, FailureReason, Filter,
-    Forward, HeaderMatch, HeaderModifier, HeaderName, HeaderValue, HostPattern, Hostname, Listed, Listener,
-    ListenerFilters, ListenerId, ListenerProtocol, Locality, Match, Model, Origin, OriginPattern, Origins,
-    PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl, Route, RouteOrder, Rule, RuleId,
-    Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
+    FilterMove, FilterPlace, Forward, HeaderMatch, HeaderModifier, HeaderName, HeaderValue, HostPattern,
+    Hostname, Listed, Listener, ListenerFilters, ListenerId, ListenerProtocol, Locality, Match, Model,
+    Origin, OriginPattern, Origins, PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl,
+    Route, RouteOrder, Rule, RuleId, Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol,
+    ValueMatch, WeightedBackend,
 };
 use serde_json::{Value, json};
 
@@ -599,4 +600,43 @@ fn rules_see_what_the_filters_of_the_listener_leave() {
     assert_eq!((&answer["outcome"], &answer["status"]), (&json!("reject"), &json!(500)));
     assert_eq!((&answer["reason"], &answer["message"]), (&json!("filter_unresolved"), &json!("no auth")));
     assert_eq!(answer["nearest"], json!([]));
+}
+
+/// Whatever order they are written in, authorization runs before the router's step, and `filterOrder` applies.
+#[test]
+fn filters_are_listed_in_the_order_in_which_they_run() {
+    let mut guarded = rule(prefix("/"), to(&[("a", 1)]));
+    guarded.filters = vec![
+        Filter::RequestHeaders(HeaderModifier {
+            remove: vec![HeaderName::new("x-a").unwrap()],
+            ..HeaderModifier::default()
+        }),
+        Filter::Auth(ExternalAuth {
+            origin: origin("Service", "auth"),
+            port: Some(80),
+            cluster: cluster("a"),
+            protocol: AuthProtocol::Grpc,
+            request_headers: vec![],
+            body_limit: 0,
+        }),
+        Filter::Cors(Cors {
+            origins: Origins::Any,
+            credentials: false,
+            methods: Listed::All,
+            request_headers: Listed::All,
+            exposed_headers: Listed::All,
+            max_age: 5,
+        }),
+    ];
+    let mut web = listener("web", 80, "", ListenerProtocol::Http, vec![route("r", &[], vec![guarded])]);
+    let types = |web: &Arc<Listener>| -> Vec<Value> {
+        let answer = ask(&model(vec![Arc::clone(web)]), "http://a/", &[]);
+        answer["filters"].as_array().unwrap().iter().map(|filter| filter["type"].clone()).collect()
+    };
+    assert_eq!(types(&web), ["CORS", "ExternalAuth", "RequestHeaderModifier"]);
+
+    let place = FilterPlace::After("envoy.filters.http.ext_authz".into());
+    let cors_last = FilterMove { filter: "envoy.filters.http.cors".into(), place };
+    Arc::make_mut(&mut Arc::make_mut(&mut web).tuning).filter_order = [cors_last].into();
+    assert_eq!(types(&web), ["ExternalAuth", "CORS", "RequestHeaderModifier"]);
 }
