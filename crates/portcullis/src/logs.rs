@@ -103,7 +103,27 @@ fn filter(text: &str) -> Result<EnvFilter, String> {
     {
         return Err(format!("{word:?} is none of off, error, warn, info, debug and trace"));
     }
-    EnvFilter::try_new(format!("{QUIET},{text}")).map_err(|error| error.to_string())
+    // Of two directives for the same target the later one wins.
+    let directives: Vec<String> =
+        [QUIET.to_owned()].into_iter().chain(implied(text)).chain([text.to_owned()]).collect();
+    EnvFilter::try_new(directives.join(",")).map_err(|error| error.to_string())
+}
+
+/// Targets that also cover the crates they are built from. `portcullis` needs no entry: targets match by prefix.
+const COMPONENTS: [(&str, &[&str]); 2] = [
+    ("portcullis_proxy", &["portcullis_filters", "portcullis_telemetry", "portcullis_http_server"]),
+    ("portcullis_xds", &["portcullis_ads", "portcullis_wire"]),
+];
+
+/// The directives that a filter implies through [`COMPONENTS`].
+fn implied(filter: &str) -> impl Iterator<Item = String> {
+    filter.split(',').filter_map(|directive| directive.trim().split_once('=')).flat_map(|(target, level)| {
+        let crates = COMPONENTS
+            .iter()
+            .filter(move |(component, _)| *component == target)
+            .flat_map(|(_, crates)| *crates);
+        crates.map(move |name| format!("{name}={level}"))
+    })
 }
 
 /// Libraries that warn of what is no news here, or of what any peer may do as often as it likes: the log must not be
@@ -121,6 +141,24 @@ mod tests {
         let quiet = filter("info").unwrap().to_string();
         assert!(quiet.contains("h2=error") && quiet.contains("rustls=error"), "{quiet}");
         assert!(filter("info,h2=debug").unwrap().to_string().contains("h2=debug"), "who asks for it gets it");
+    }
+
+    #[test]
+    fn a_component_filter_covers_the_crates_it_is_built_from() {
+        let debug_enabled = |text| {
+            tracing::subscriber::with_default(Registry::default().with(filter(text).unwrap()), || {
+                [
+                    tracing::enabled!(target: "portcullis_controller::reconciler", tracing::Level::DEBUG),
+                    tracing::enabled!(target: "portcullis_telemetry::otlp", tracing::Level::DEBUG),
+                    tracing::enabled!(target: "portcullis_ads::client", tracing::Level::DEBUG),
+                ]
+            })
+        };
+        assert_eq!(debug_enabled("info"), [false, false, false]);
+        assert_eq!(debug_enabled("portcullis=debug"), [true, true, true]);
+        assert_eq!(debug_enabled("info,portcullis_proxy=debug"), [false, true, false]);
+        assert_eq!(debug_enabled("info,portcullis_xds=debug"), [false, false, true]);
+        assert_eq!(debug_enabled("portcullis_telemetry=off,portcullis_proxy=debug"), [false, false, false]);
     }
 
     #[test]
