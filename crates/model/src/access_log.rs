@@ -1,4 +1,4 @@
-//! What is logged of requests and connections, and how a line is written.
+//! Access logs: what is logged, in which format, and where to.
 
 mod format;
 mod operator;
@@ -16,38 +16,38 @@ pub use start_time::StartTime;
 
 use crate::LogService;
 
-/// A log of one listener.
+/// An access log of one listener.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessLog {
-    /// What its lines are about.
+    /// Which events are logged.
     pub subject: LogSubject,
-    /// How a line is written.
+    /// The format of an entry.
     pub format: LogFormat,
-    /// CEL expressions over Envoy's attributes, one of which must hold; every line is written without any.
+    /// CEL expressions over Envoy's attributes. An entry is written if any of them is true, or if there are none.
     pub conditions: Vec<Arc<str>>,
     /// The files that lines are appended to.
     pub files: Vec<Arc<str>>,
-    /// The services that it is sent to.
+    /// The services that entries are sent to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<LogService>,
 }
 
-/// What the lines of a log are about.
+/// The events that an access log covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LogSubject {
-    /// Requests, and connections and flows below HTTP; besides, connections that no listener takes.
+    /// Requests, L4 connections and UDP flows, plus connections that match no listener.
     Everything,
-    /// Connections of clients.
+    /// Client connections.
     Connections,
-    /// Requests, and connections and flows below HTTP.
+    /// Requests, L4 connections and UDP flows.
     Requests,
-    /// Attempts to backends.
+    /// Upstream attempts.
     Attempts,
 }
 
 impl LogSubject {
-    /// Whether a request is a line.
+    /// Whether requests are logged.
     #[must_use]
     pub const fn covers_requests(self) -> bool {
         matches!(self, LogSubject::Everything | LogSubject::Requests)
@@ -65,29 +65,29 @@ impl fmt::Display for LogSubject {
     }
 }
 
-/// How a line is written.
+/// The format of an access log entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LogFormat {
-    /// As text, which ends in a line break.
+    /// Text that ends in a newline.
     Text(FormatString),
-    /// As a JSON object, keys sorted. A value that is one operator alone is a number if it counts something, and null
-    /// if it is absent.
+    /// A JSON object with sorted keys. A value that consists of a single operator is a number if the operator is
+    /// numeric, and null if it has no value.
     Json(BTreeMap<Arc<str>, FormatString>),
 }
 
 impl LogFormat {
-    /// A line of text; a line break is added where it ends without one.
+    /// A text format. A final newline is added if it is missing.
     ///
     /// # Errors
-    /// When an operator is not known or not complete.
+    /// When an operator is unknown or incomplete.
     pub fn text(line: &str) -> Result<LogFormat, FormatError> {
         let ended = line.ends_with('\n');
         let line = if ended { line.to_owned() } else { format!("{line}\n") };
         Ok(LogFormat::Text(FormatString::new(&line)?))
     }
 
-    /// A line with the fields that Envoy Gateway writes where nothing else is said.
+    /// Envoy Gateway's default format.
     #[must_use]
     pub fn standard() -> LogFormat {
         let fields =
@@ -144,9 +144,9 @@ mod tests {
         assert!(fields.values().all(|field| matches!(field.parts(), [Part::Operator { .. }])));
     }
 
-    /// Lines that ran together would be of use to nobody.
+    /// Without a newline, entries would run together.
     #[test]
-    fn a_line_of_text_ends() {
+    fn a_text_format_ends_in_a_newline() {
         for line in ["%PROTOCOL%", "%PROTOCOL%\n"] {
             let LogFormat::Text(line) = LogFormat::text(line).unwrap() else { panic!() };
             assert_eq!(line.as_str(), "%PROTOCOL%\n");

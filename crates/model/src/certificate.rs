@@ -12,12 +12,12 @@ use x509_parser::public_key::PublicKey;
 
 use crate::{HostPattern, KeyType, Origin, PemMistake, pem};
 
-/// A certificate chain and the key of its leaf, which fit each other.
+/// A certificate chain and the private key that matches its leaf.
 #[derive(Clone)]
 pub struct Certificate {
     origin: Origin,
     key: Arc<CertifiedKey>,
-    /// The key as it came, for engines that sign elsewhere.
+    /// The original key, for engines in other processes.
     key_der: Arc<PrivateKeyDer<'static>>,
     names: Vec<HostPattern>,
     not_after: i64,
@@ -35,7 +35,7 @@ pub enum CertificateError {
     /// There is no PEM block of a private key.
     #[error("holds no PEM private key")]
     NoKey,
-    /// The key's kind is not one that we sign with.
+    /// The key type is not supported.
     #[error("the private key is malformed or of a kind that is not supported")]
     UnsupportedKey,
     /// Leaf and key belong to different pairs.
@@ -61,10 +61,10 @@ pub enum CertificateError {
 impl Certificate {
     /// Parses a PEM chain, leaf first, and the PEM key of its leaf.
     ///
-    /// A certificate past its end is taken: refusing it would be an outage on top.
+    /// An expired certificate is accepted: rejecting it would turn a warning into an outage.
     ///
     /// # Errors
-    /// When either is missing or malformed, or they do not fit.
+    /// When either is missing or malformed, or they do not match.
     pub fn parse(origin: Origin, chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
         let chain = parse_chain(chain)?;
         let missing = || pem::mistake(key).map_or(CertificateError::NoKey, CertificateError::NotKey);
@@ -72,10 +72,10 @@ impl Certificate {
         Certificate::from_der(origin, chain, key)
     }
 
-    /// The same of what was parsed before, such as by the process that sends it.
+    /// The same from DER, such as a remote proxy receives.
     ///
     /// # Errors
-    /// When the chain is empty, something is malformed, or chain and key do not fit.
+    /// When the chain is empty, something is malformed, or chain and key do not match.
     pub fn from_der(
         origin: Origin,
         chain: Vec<CertificateDer<'static>>,
@@ -98,8 +98,8 @@ impl Certificate {
         Ok(Certificate { origin, key: Arc::new(certified), key_der: Arc::new(key), names, not_after })
     }
 
-    /// The same with an OCSP response in DER (RFC 6960), which is shown to clients that ask for one. What is no whole DER
-    /// sequence is left out: clients would end the handshake over it.
+    /// Adds an OCSP response in DER (RFC 6960) for stapling. Anything but a complete DER sequence is ignored,
+    /// because clients would abort the handshake.
     #[must_use]
     pub fn with_staple(self, response: &[u8]) -> Certificate {
         if !is_sequence(response) {
@@ -138,19 +138,19 @@ impl Certificate {
         found.map_or(KeyType::Rsa, |(_, key_type)| key_type)
     }
 
-    /// The private key in DER: for engines in other processes, and for nothing that people see.
+    /// The private key in DER, for engines in other processes. Never display it.
     #[must_use]
     pub fn private_key(&self) -> &PrivateKeyDer<'static> {
         &self.key_der
     }
 
-    /// The DNS names of the leaf's subjectAltName; the common name is never a name.
+    /// The DNS names of the leaf's subjectAltName. The common name is ignored.
     #[must_use]
     pub fn names(&self) -> &[HostPattern] {
         &self.names
     }
 
-    /// The earliest end of the chain's certificates, in seconds of the Unix epoch.
+    /// The earliest expiry in the chain, in seconds since the Unix epoch.
     #[must_use]
     pub fn not_after(&self) -> i64 {
         self.not_after
@@ -187,7 +187,7 @@ fn check_pair(chain: &[X509Certificate<'_>], key: &dyn SigningKey) -> Result<(),
     }
 }
 
-/// Why no private key would do for a leaf, where its public key tells.
+/// Why the leaf's public key is unsupported, if it is.
 fn unsupported(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
     match leaf.public_key().parsed().ok()? {
         PublicKey::RSA(key) if !(2048..=8192).contains(&key.key_size()) => {
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_staple_is_one_sequence_from_end_to_end() {
+    fn a_staple_must_be_exactly_one_der_sequence() {
         let long = [&[0x30, 0x82, 0x01, 0x00][..], &[0; 256]].concat();
         let medium = [&[0x30, 0x81, 0x80][..], &[0; 128]].concat();
         for good in [&[0x30, 0x03, 1, 2, 3][..], &medium, &long] {

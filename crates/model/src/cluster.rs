@@ -1,4 +1,4 @@
-//! Backends: how they are spoken to and where their instances are.
+//! Clusters and their endpoints.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Hints, Hostname, Origin, TrafficPolicy, Transport, UpstreamTls};
 
-/// Names a [`Cluster`]: a backend as it is spoken to.
+/// Identifies a [`Cluster`]: a backend and the protocol used to reach it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterKey {
-    /// Whose instances it leads to.
+    /// The backend's endpoints.
     pub endpoints: EndpointsKey,
-    /// How they are spoken to.
+    /// The upstream protocol.
     pub protocol: UpstreamProtocol,
 }
 
@@ -23,14 +23,14 @@ impl fmt::Display for ClusterKey {
     }
 }
 
-/// Names a set of [`Endpoints`]: a backend object and a port of it.
+/// Identifies a set of [`Endpoints`]: a backend object and one of its ports.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EndpointsKey {
     /// The Service or Backend.
     pub origin: Origin,
     /// The Service's port; 0 for a Backend, whose endpoints carry their own.
     pub port: u16,
-    /// What carries it: a Service may have one port number for both.
+    /// TCP or UDP: a Service may use one port number for both.
     pub transport: Transport,
 }
 
@@ -47,19 +47,19 @@ impl fmt::Display for EndpointsKey {
     }
 }
 
-/// A protocol spoken to backends.
+/// The protocol used to reach a backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UpstreamProtocol {
-    /// HTTP/1.1 in clear; over TLS that, or HTTP/2 where the endpoint takes it (ALPN).
+    /// HTTP/1.1. Over TLS, HTTP/2 if the endpoint selects it by ALPN.
     Http1,
-    /// HTTP/2 alone: in clear by prior knowledge (`kubernetes.io/h2c`), over TLS by ALPN.
+    /// HTTP/2 only: in plaintext with prior knowledge (`kubernetes.io/h2c`), or over TLS by ALPN.
     Http2,
-    /// Whatever comes over a connection, as it is.
+    /// A TCP stream, forwarded unchanged.
     Tcp,
-    /// The client's own TLS, as it is: nothing is added to it.
+    /// TLS passthrough: the client's own TLS, to which no TLS is added.
     Tls,
-    /// Datagrams, as they are.
+    /// UDP datagrams, forwarded unchanged.
     Udp,
 }
 
@@ -73,7 +73,7 @@ impl UpstreamProtocol {
         UpstreamProtocol::Udp,
     ];
 
-    /// Its name in those of clusters.
+    /// Its prefix in cluster names.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             UpstreamProtocol::Http1 => "http1",
@@ -85,13 +85,13 @@ impl UpstreamProtocol {
     }
 }
 
-/// A backend as it is spoken to.
+/// A backend, and how to connect to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
     /// Its name.
     pub key: ClusterKey,
-    /// How TLS is spoken to it; nothing is in clear.
+    /// Upstream TLS settings. `None` means plaintext.
     pub tls: Option<Arc<UpstreamTls>>,
     /// Connect timeout and load balancing.
     #[serde(skip_serializing_if = "TrafficPolicy::is_default")]
@@ -106,11 +106,11 @@ impl Cluster {
     }
 }
 
-/// The instances of a backend.
+/// The endpoints of a backend.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoints {
-    /// Whose they are.
+    /// The backend that they belong to.
     pub key: EndpointsKey,
     /// Sorted by address, without duplicates.
     pub endpoints: Vec<Endpoint>,
@@ -122,36 +122,36 @@ pub struct Endpoints {
 pub struct Endpoint {
     /// Where it listens.
     pub address: EndpointAddress,
-    /// Whether it takes requests.
+    /// Whether it receives requests.
     pub state: EndpointState,
-    /// For whom it is meant.
+    /// Topology hints.
     #[serde(default)]
     pub hints: Hints,
 }
 
-/// Where an instance listens.
+/// The address of an endpoint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EndpointAddress {
     /// An address and port.
     Socket(SocketAddr),
-    /// A name to be resolved, again when its answer's time to live ends.
+    /// A DNS name, resolved again when its TTL expires.
     Name {
         /// The name.
         hostname: Hostname,
         /// The port.
         port: u16,
     },
-    /// A socket of this machine's file system.
+    /// A Unix socket.
     Unix(Arc<str>),
 }
 
-/// Whether an instance takes requests. While none is ready, draining ones do.
+/// Whether an endpoint receives requests. Draining endpoints do only while none is ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EndpointState {
-    /// It does.
+    /// It is ready.
     Ready,
-    /// It is ending but still serves.
+    /// It is terminating but still serving.
     Draining,
 }
 
@@ -166,7 +166,7 @@ impl fmt::Display for EndpointAddress {
 }
 
 impl Endpoint {
-    /// One that is ready and meant for everybody.
+    /// A ready endpoint without topology hints.
     #[must_use]
     pub fn ready(address: EndpointAddress) -> Endpoint {
         Endpoint { address, state: EndpointState::Ready, hints: Hints::default() }

@@ -10,7 +10,7 @@ use serde::Serialize;
 pub struct HeaderName(Arc<str>);
 
 impl HeaderName {
-    /// The name in lower case, or nothing if it is no token.
+    /// The name in lower case. `None` if it is not a token.
     #[must_use]
     pub fn new(name: &str) -> Option<HeaderName> {
         let token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
@@ -23,8 +23,8 @@ impl HeaderName {
         &self.0
     }
 
-    /// Whether the field is of one connection or frames a message (RFC 9110 §7.6.1, RFC 9112 §6): who sends a message
-    /// writes it, and no filter can.
+    /// Whether the header is hop-by-hop or frames the message (RFC 9110 §7.6.1, RFC 9112 §6). Only the sender
+    /// writes those; filters cannot.
     #[must_use]
     pub fn is_the_senders(&self) -> bool {
         matches!(
@@ -46,7 +46,7 @@ impl HeaderName {
 pub struct HeaderValue(Arc<[u8]>);
 
 impl HeaderValue {
-    /// The value without surrounding whitespace, or nothing if a byte is not allowed.
+    /// The value without surrounding whitespace. `None` if it contains a forbidden byte.
     #[must_use]
     pub fn new(value: &[u8]) -> Option<HeaderValue> {
         let allowed = |byte: &u8| *byte == b'\t' || (*byte >= b' ' && *byte != 0x7f);

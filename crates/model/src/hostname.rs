@@ -11,7 +11,7 @@ use serde::Serialize;
 pub struct Hostname(Arc<str>);
 
 impl Hostname {
-    /// A name in its canonical form, or nothing if no character is left.
+    /// The name in canonical form. `None` if that is empty.
     #[must_use]
     pub fn new(name: &str) -> Option<Hostname> {
         let name = name.strip_suffix('.').unwrap_or(name);
@@ -25,7 +25,7 @@ impl Hostname {
     }
 }
 
-/// What a listener or a route says about hostnames.
+/// The hostname pattern of a listener or a route.
 ///
 /// Source: `Listener.hostname` and `HTTPRoute.spec.hostnames` field documentation. `*.example.com` matches
 /// any number of labels before `.example.com`, and never `example.com` itself.
@@ -35,7 +35,7 @@ pub enum HostPattern {
     Any,
     /// Every host that ends in a dot and this name (`*.example.com` holds `example.com`).
     Suffix(Hostname),
-    /// This host alone.
+    /// Exactly this host.
     Exact(Hostname),
 }
 
@@ -51,7 +51,7 @@ pub enum HostRank {
 }
 
 impl HostPattern {
-    /// The pattern that a hostname field holds: absent or empty is any, `*.` begins a wildcard.
+    /// Parses a hostname field: empty matches any host, and `*.` starts a wildcard.
     #[must_use]
     pub fn parse(text: &str) -> HostPattern {
         match text.strip_prefix("*.") {
@@ -60,7 +60,7 @@ impl HostPattern {
         }
     }
 
-    /// Whether a host (lower case, without port and trailing dot) fits.
+    /// Whether a host (lower case, without port and trailing dot) matches.
     #[must_use]
     pub fn matches(&self, host: &str) -> bool {
         match self {
@@ -72,7 +72,7 @@ impl HostPattern {
         }
     }
 
-    /// Whether some host fits both.
+    /// Whether some host matches both.
     #[must_use]
     pub fn intersects(&self, other: &HostPattern) -> bool {
         use HostPattern::{Any, Exact, Suffix};
@@ -83,13 +83,13 @@ impl HostPattern {
         }
     }
 
-    /// The hosts that fit both, which are those of the narrower one.
+    /// The intersection of two patterns, which is the narrower one.
     #[must_use]
     pub fn meet<'p>(&'p self, other: &'p HostPattern) -> Option<&'p HostPattern> {
         self.intersects(other).then(|| if self.rank() >= other.rank() { self } else { other })
     }
 
-    /// The patterns that take all hosts of this one: itself, and then ever broader ones.
+    /// The patterns that match all hosts of this one: itself, then ever broader ones.
     pub fn covering(&self) -> impl Iterator<Item = HostPattern> {
         let (own, name) = match self {
             HostPattern::Any => (None, None),
@@ -145,7 +145,7 @@ mod tests {
         assert!(!pattern.matches("badexample.com"));
     }
 
-    /// Two wildcards share hosts when one's names are a part of the other's.
+    /// Two wildcards intersect when one is nested in the other.
     #[test]
     fn wildcards_intersect_when_nested() {
         let intersects = |a: &str, b: &str| HostPattern::parse(a).intersects(&HostPattern::parse(b));
@@ -157,9 +157,9 @@ mod tests {
         assert!(intersects("", "x.e.com"));
     }
 
-    /// Whoever takes all hosts of a pattern is named, and nobody else, in the order in which they are preferred.
+    /// Exactly the covering patterns are returned, in order of precedence.
     #[test]
-    fn covering_patterns_are_those_that_take_all_its_hosts() {
+    fn covering_patterns_match_all_hosts_of_a_pattern() {
         let named = |pattern: &str| {
             let pattern = HostPattern::parse(pattern);
             pattern.covering().map(|pattern| pattern.to_string()).collect::<Vec<_>>()

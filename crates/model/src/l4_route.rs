@@ -1,4 +1,4 @@
-//! Routes below HTTP: connections and datagrams are taken as they are.
+//! L4 routes, which forward connections and datagrams unchanged.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::{Age, ClusterKey, HostPattern, Origin, WeightedBackend};
 
-/// What carries a listener's traffic, or an endpoint's. Ports of the one have nothing to do with those of the other.
+/// The transport protocol of a listener or an endpoint. TCP and UDP ports are independent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
     /// TCP.
@@ -27,9 +27,9 @@ impl fmt::Display for Transport {
     }
 }
 
-/// A TLSRoute, TCPRoute or UDPRoute as one listener takes it: where a connection, or a client's datagrams, go.
+/// A TLSRoute, TCPRoute or UDPRoute as attached to one listener.
 ///
-/// Of several that a listener takes, the most specific hostname holds, and under one hostname the oldest route alone
+/// Among a listener's routes the most specific hostname wins, and for one hostname only the oldest route is used
 /// (GEP-1901, GEP-2643, GEP-2645).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,18 +38,19 @@ pub struct L4Route {
     pub origin: Origin,
     /// When it was created.
     pub age: Age,
-    /// The server names that it takes, its own, never their intersection with a listener's; `[Any]` for kinds that
-    /// know none.
+    /// The route's own SNI hostnames, not their intersection with the listener's. `[Any]` for kinds without
+    /// hostnames.
     pub hostnames: Vec<HostPattern>,
-    /// In the order of `backendRefs`, without filters. Where no weight is above 0, everything is closed or dropped.
+    /// In the order of `backendRefs`, without filters. If all weights are 0, connections are closed and datagrams
+    /// dropped.
     pub backends: Vec<WeightedBackend>,
 }
 
-/// The routes of a listener that takes no requests, in no particular order.
+/// The routes of an L4 listener, in no particular order.
 pub type L4Routes = Vec<Arc<L4Route>>;
 
 impl L4Route {
-    /// The clusters that it leads to, some of them perhaps more than once.
+    /// The clusters that it forwards to, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.backends.iter().filter_map(WeightedBackend::cluster)
     }

@@ -1,16 +1,15 @@
-//! What to serve, engine-neutral: the one thing that resolution yields and every engine reads.
+//! The engine-neutral description of what to serve: resolution produces it and every engine consumes it.
 //!
-//! No Kubernetes type appears here. Everything is parsed and valid: a [`Certificate`] has a key that
-//! fits its leaf, a [`Pattern`] compiles, a [`HostPattern`] is lower case. Each part knows the object it
-//! came from ([`Origin`]), so that logs, `explain` and refusals can name it.
+//! No Kubernetes type appears here. Everything is parsed and valid: a [`Certificate`] has a key that matches its
+//! leaf, a [`Pattern`] compiles, a [`HostPattern`] is lower case. Each part records the object it came from
+//! ([`Origin`]), so that logs, `explain` and rejections can name it.
 //!
-//! Read in this order: [`Model`] (what is bound where), [`Listener`] (what answers there), [`Route`] and
-//! [`Rule`] (which requests go where), [`L4Route`] (which connections and datagrams), [`Filter`] (what is done to them), [`Cluster`] and [`Endpoints`]
-//! (where they lead).
+//! Read in this order: [`Model`] (bound addresses), [`Listener`], [`Route`] and [`Rule`] (HTTP routing),
+//! [`L4Route`], [`Filter`] and [`FilterChain`], [`Cluster`] and [`Endpoints`] (backends).
 //!
-//! Parts are shared by [`Arc`]: equal parts of two successive models are the same allocation, so an engine
-//! may compare by pointer to find what a change touched. What there may be thousands of is in a [`SharedList`] or a
-//! [`SharedMap`], which tell that without a look at the rest.
+//! Parts are shared by [`Arc`]: equal parts of two successive models are the same allocation, so an engine can find
+//! changes by comparing pointers. Collections that may have thousands of items are a [`SharedList`] or a
+//! [`SharedMap`], which find their changes without visiting the rest.
 #![forbid(unsafe_code)]
 
 mod access_log;
@@ -100,7 +99,7 @@ pub struct BindAddress {
     pub ip: IpAddr,
     /// The port that the Gateway's listeners name, 1 to 65535.
     pub port: u16,
-    /// What is bound there: TCP and UDP have ports of their own.
+    /// TCP or UDP.
     pub transport: Transport,
 }
 
@@ -112,25 +111,26 @@ impl BindAddress {
     }
 }
 
-/// What is served at each bound address. Addresses that serve the same share the [`Port`].
+/// What is served at each bound address. Addresses with the same listeners share the [`Port`].
 pub type Ports = BTreeMap<BindAddress, Arc<Port>>;
 
 /// Everything that an engine serves.
 #[derive(Clone, Debug, Default)]
 pub struct Model {
-    /// What is served by engines that share one network. Empty where there are fleets.
+    /// The ports of engines that share one network. Empty if there are fleets.
     pub ports: Ports,
-    /// What is served by each fleet: engines that serve alike and whose network is their own, so that fleets never share an
-    /// address. A fleet is named by the Gateway that it serves, or by the GatewayClass that merges its Gateways.
+    /// The ports of each fleet: a group of identically configured proxies with a network of its own, so that fleets
+    /// never conflict over an address. A fleet is named after its Gateway, or after the GatewayClass that merges
+    /// its Gateways.
     pub fleets: Arc<BTreeMap<Origin, Arc<Ports>>>,
-    /// How each backend is spoken to. Every [`Target::Cluster`] of a rule has its entry.
+    /// How to connect to each backend. Every [`Target::Cluster`] of a rule has an entry.
     pub clusters: Arc<SharedMap<ClusterKey, Arc<Cluster>>>,
-    /// Where each backend's instances are. Every cluster's `endpoints` key has its entry, possibly empty.
+    /// The endpoints of each backend. Every cluster's `endpoints` key has an entry, possibly empty.
     pub endpoints: Arc<SharedMap<EndpointsKey, Arc<Endpoints>>>,
 }
 
 impl Model {
-    /// The same for the engines of one fleet alone; nothing if nothing is served by it.
+    /// The model for the proxies of one fleet. `None` if the fleet serves nothing.
     #[must_use]
     pub fn of_fleet(&self, fleet: &Origin) -> Option<Model> {
         Some(Model {

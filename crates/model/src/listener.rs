@@ -1,4 +1,4 @@
-//! Listeners: what answers at a port.
+//! Ports and their listeners.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use crate::{
     Origin, Route, SharedList, TlsServer, Transport, Tuning,
 };
 
-/// What is served at one address and port over one transport: listeners that share it, told apart by protocol and
-/// hostname.
+/// The listeners that share one address, port and transport. They differ in protocol or hostname.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Port {
-    /// All accepted listeners of the port, in merged order. No two share protocol and hostname. A port of UDP that has
-    /// one for HTTP/3 is also the port of TCP of that number: all its listeners keep their hosts from broader ones.
+    /// All accepted listeners of the port, in merged order. No two share protocol and hostname. A UDP port with an
+    /// HTTP/3 listener also has the listeners of the TCP port with that number, so that broader listeners cannot
+    /// take over their hosts.
     pub listeners: SharedList<Listener>,
 }
 
-/// A listener that has come, changed or gone.
+/// A listener that was added, changed or removed.
 #[derive(Debug)]
 pub struct ListenerChange {
-    /// What it was.
+    /// Its previous version.
     pub old: Option<Arc<Listener>>,
-    /// What it is.
+    /// Its current version.
     pub new: Option<Arc<Listener>>,
 }
 
@@ -38,7 +38,7 @@ impl ListenerChange {
 }
 
 impl Port {
-    /// The listeners that are not the allocations that they were in an earlier version of the port.
+    /// The listeners that differ, by pointer, from an earlier version of the port.
     #[must_use]
     pub fn since(&self, earlier: &Port) -> Vec<ListenerChange> {
         let Difference { mut gone, mut new } = self.listeners.since(&earlier.listeners);
@@ -62,48 +62,47 @@ impl Port {
     }
 }
 
-/// A listener that was accepted. It takes the requests for which its hostname is the most specific of the
-/// port's listeners of its protocol, even if it then fails them (GatewayHTTPListenerIsolation).
+/// An accepted listener. It gets the requests for which it has the most specific hostname among the port's
+/// listeners of its protocol, even if it then fails them (GatewayHTTPListenerIsolation).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
     /// Which listener this is.
     pub id: ListenerId,
-    /// The port it was asked for, before any offset of the engine: redirects name it.
+    /// The configured port, before any port offset. Redirects use it.
     pub port: u16,
-    /// The hosts it takes.
+    /// The hosts that it matches.
     pub hostname: HostPattern,
-    /// What it speaks.
+    /// Its protocol.
     pub protocol: ListenerProtocol,
-    /// What is done with every request before a rule is looked for; only with HTTP inside.
+    /// Filters that run before route matching. Only for HTTP protocols.
     pub filters: ListenerFilters,
-    /// The certificate that its Gateway shows to backends to which TLS is spoken.
+    /// Its Gateway's client certificate for TLS to backends.
     pub client_certificate: Option<Arc<Certificate>>,
     /// Its Gateway's defaults for TLS to backends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_tls: Option<Arc<BackendTlsDefaults>>,
-    /// What decides between two rules that both take a request.
+    /// The precedence between rules that match the same request.
     pub route_order: RouteOrder,
-    /// What is logged of its requests, connections and flows.
+    /// Its access logs.
     pub access_logs: Arc<[AccessLog]>,
-    /// What a proxy does for it beside serving it.
+    /// Filter order, metrics and tracing.
     #[serde(skip_serializing_if = "Tuning::is_usual")]
     pub tuning: Arc<Tuning>,
-    /// The routes for requests that are attached to it, in no particular order. Those of the protocols below HTTP are
-    /// with the protocol.
+    /// The attached HTTPRoutes, in no particular order. L4 routes are in `protocol`.
     pub routes: SharedList<Route>,
     /// The GRPCRoutes attached to it, in no particular order. gRPC calls try these first; nothing else does.
     pub grpc_routes: SharedList<Route>,
 }
 
-/// What decides between two matches under one hostname that both take a request.
+/// The precedence between two matches of the same request under one hostname.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RouteOrder {
     /// The more specific one, then the older route, its name, and the order within it.
     #[default]
     BySpecificity,
-    /// The older route, its name, and the order within it alone.
+    /// Only the older route, its name, and the order within it.
     AsWritten,
 }
 
@@ -124,30 +123,29 @@ impl fmt::Display for ListenerId {
     }
 }
 
-/// What a listener speaks.
+/// A listener's protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerProtocol {
-    /// HTTP/1.1 and HTTP/2 by prior knowledge, in clear.
+    /// Plaintext HTTP/1.1, and HTTP/2 with prior knowledge.
     Http,
-    /// HTTP over TLS. Without a usable certificate (`None`) its handshakes fail, and it still keeps its
-    /// hostname from broader listeners.
+    /// HTTP over TLS. Without a usable certificate (`None`) its handshakes fail, but broader listeners still do not
+    /// get its hostname.
     Https(Option<Arc<TlsServer>>),
-    /// HTTP/3 over QUIC, and at the same port number over TCP what [`ListenerProtocol::Https`] is.
+    /// HTTP/3 over QUIC, plus [`ListenerProtocol::Https`] on the TCP port with the same number.
     Http3(Option<Arc<TlsServer>>),
-    /// TLS that is ended here, as HTTPS is; what is inside goes to the backends of the route that the server name
-    /// chooses, as it is.
+    /// TLS is terminated here, and the decrypted stream goes to the route that SNI selects.
     TlsTerminate(Option<Arc<TlsServer>>, L4Routes),
-    /// TLS that is ended by the backends of the route that the server name chooses.
+    /// TLS is terminated by the backends of the route that SNI selects.
     TlsPassthrough(L4Routes),
-    /// Connections, as they are.
+    /// TCP connections, forwarded unchanged.
     Tcp(L4Routes),
-    /// Datagrams, as they are.
+    /// UDP datagrams, forwarded unchanged.
     Udp(L4Routes),
 }
 
 impl ListenerProtocol {
-    /// The name that listeners give it.
+    /// Its name in a listener's `protocol` field.
     #[must_use]
     pub fn as_str(&self) -> &'static str {
         match self {
@@ -160,7 +158,7 @@ impl ListenerProtocol {
         }
     }
 
-    /// What carries it.
+    /// The transports that it binds.
     #[must_use]
     pub fn transports(&self) -> &'static [Transport] {
         match self {
@@ -170,7 +168,7 @@ impl ListenerProtocol {
         }
     }
 
-    /// The routes of a protocol below HTTP; none for HTTP.
+    /// The routes of an L4 protocol. Empty for HTTP.
     #[must_use]
     pub fn l4_routes(&self) -> &[Arc<L4Route>] {
         match self {
@@ -182,7 +180,7 @@ impl ListenerProtocol {
         }
     }
 
-    /// How TLS is ended, where it is and a certificate can be used.
+    /// The TLS termination settings, if it terminates TLS and has a usable certificate.
     #[must_use]
     pub fn tls(&self) -> Option<&Arc<TlsServer>> {
         match self {

@@ -1,4 +1,4 @@
-//! What a request must be like for a rule to take it.
+//! The conditions under which a rule matches a request.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,31 +15,31 @@ pub struct Match {
     pub path: PathMatch,
     /// The method, compared exactly; none means any.
     pub method: Option<Arc<str>>,
-    /// Headers, one entry a name (of repeated names only the first counts).
+    /// Headers, one entry per name. Of repeated names only the first counts.
     #[serde(default)]
     pub headers: Vec<HeaderMatch>,
-    /// Query parameters, one entry a name (of repeated names only the first counts).
+    /// Query parameters, one entry per name. Of repeated names only the first counts.
     #[serde(default)]
     pub query: Vec<QueryMatch>,
 }
 
-/// What a path must be like. Paths are compared in their canonical form, case-sensitively. Matches of HTTPRoutes ask
-/// for paths, those of GRPCRoutes for calls.
+/// A path condition. Paths are compared in canonical form, case-sensitively. GRPCRoutes use `Call`; HTTPRoutes use
+/// the others.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PathMatch {
-    /// This path alone; `/two/` is not `/two`.
+    /// Exactly this path: `/two/` is not `/two`.
     Exact(Arc<str>),
-    /// This path and all below it, by path elements: `/v2` takes `/v2` and `/v2/x`, not `/v2x`. Held without
-    /// a trailing slash; the root is empty.
+    /// A prefix of whole path segments: `/v2` matches `/v2` and `/v2/x`, but not `/v2x`. Stored without a trailing
+    /// slash, so the root is empty.
     Prefix(Arc<str>),
     /// The whole path matches.
     Regex(Pattern),
-    /// The path names such a gRPC call.
+    /// The path is that of a matching gRPC call.
     Call(CallMatch),
 }
 
-/// What the service and method of a gRPC call must be like.
+/// A condition on the service and method of a gRPC call.
 ///
 /// Source: GRPCMethodMatch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -52,7 +52,7 @@ pub struct CallMatch {
 }
 
 impl fmt::Display for CallMatch {
-    /// As the path would be, with `*` for any name and `~` before a regular expression.
+    /// Like the path, with `*` for any name and `~` before a regular expression.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for name in [&self.service, &self.method] {
             match name {
@@ -66,7 +66,7 @@ impl fmt::Display for CallMatch {
 }
 
 impl CallMatch {
-    /// Service and method of a path; nothing if it names no call.
+    /// The service and method of a path. `None` if it is not a gRPC path.
     ///
     /// Source: gRPC over HTTP2, "Requests": `Path → ":path" "/" Service-Name "/" {method name}`.
     #[must_use]
@@ -75,7 +75,7 @@ impl CallMatch {
         (!service.is_empty() && !method.is_empty()).then_some((service, method))
     }
 
-    /// Whether a canonical path names such a call. One that asks for nothing takes every path.
+    /// Whether a canonical path matches. Without a service and a method, every path does.
     #[must_use]
     pub fn takes(&self, path: &str) -> bool {
         if self.service.is_none() && self.method.is_none() {
@@ -89,38 +89,38 @@ impl CallMatch {
     }
 }
 
-/// A header that must be there.
+/// A required header.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HeaderMatch {
     /// The header's name.
     pub name: HeaderName,
-    /// What its value must be like. Several fields of the name count as one, joined by commas (RFC 9110 §5.3).
+    /// The condition on its value. Repeated headers are joined by commas first (RFC 9110 §5.3).
     pub value: ValueMatch,
 }
 
-/// A query parameter that must be there; the first of its name counts.
+/// A required query parameter. If it is repeated, the first one counts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueryMatch {
     /// The parameter's name, compared exactly after percent-decoding.
     pub name: Arc<str>,
-    /// What its value must be like, after percent-decoding.
+    /// The condition on its value, after percent-decoding.
     pub value: ValueMatch,
 }
 
-/// What a value must be like.
+/// A condition on a value.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ValueMatch {
-    /// This value alone.
+    /// Exactly this value.
     Exact(Arc<str>),
     /// The whole value matches.
     Regex(Pattern),
 }
 
 impl ValueMatch {
-    /// Whether a value is so.
+    /// Whether a value matches.
     #[must_use]
     pub fn takes(&self, value: &[u8]) -> bool {
         match self {
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_names_a_call_by_two_parts() {
+    fn a_grpc_path_has_a_service_and_a_method() {
         assert_eq!(CallMatch::split("/a.b.C/Get"), Some(("a.b.C", "Get")));
         assert_eq!(CallMatch::split("/a/b/Get"), Some(("a/b", "Get")));
         for path in ["/", "/a", "/a/", "//b", "a/b", "*", ""] {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_match_does_not_ask_for_is_any() {
+    fn an_unset_service_or_method_matches_any() {
         let exact = |text: &str| Some(ValueMatch::Exact(text.into()));
         let service = CallMatch { service: exact("a.C"), method: None };
         assert!(service.takes("/a.C/Get") && !service.takes("/a.D/Get") && !service.takes("/a.C"));

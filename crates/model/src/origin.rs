@@ -35,7 +35,7 @@ impl Origin {
     }
 }
 
-/// `namespace/name`, by which the Gateway API decides between objects of the same age.
+/// `namespace/name`, the Gateway API's tie-breaker between objects of the same age.
 ///
 /// Ordered as that text, not part by part: `a-b/x` comes before `a/x`, since `-` comes before `/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -77,13 +77,13 @@ impl PartialOrd for QualifiedName<'_> {
 pub struct RuleId {
     /// The route.
     pub route: Origin,
-    /// The rule's place in `spec.rules`, from 0.
+    /// The rule's index in `spec.rules`, from 0.
     pub index: usize,
     /// The rule's own name, if it has one.
     pub name: Option<Arc<str>>,
 }
 
-/// When an object was created, as far as precedence asks: seconds since the epoch.
+/// An object's creation time for the purpose of precedence, in seconds since the epoch.
 ///
 /// Objects without a creation time (from files) are equally old among themselves and younger than any
 /// that has one, so their names decide.

@@ -1,11 +1,11 @@
-//! The one form of a path that matching, authorisation and forwarding see.
+//! The canonical form of a path, which matching, authorization and forwarding all use.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::Serialize;
 
-/// Why a path has no canonical form. The answer is 400.
+/// Why a path has no canonical form. The response is 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     /// It does not begin with a slash.
@@ -19,16 +19,17 @@ pub enum PathError {
     Byte,
 }
 
-/// A path (without its query) in canonical form; borrowed when it has it already, which is found without
-/// decoding anything.
+/// The canonical form of a path without its query. A path that is already canonical is borrowed, and detected
+/// without decoding.
 ///
-/// Escapes of unreserved characters are decoded once, the others stay with upper-case digits (RFC 3986 §6.2.2),
-/// so `%2F` remains an escape and never a separator; bytes outside ASCII become escapes, and so does the backslash,
-/// which no URI has and which some backends take for a slash; then dot segments are resolved (RFC 3986 §5.2.4). Repeated slashes stay: they are different paths to a backend. An empty path is
-/// `/`; the `*` of `OPTIONS *` is its own canonical form.
+/// Escapes of unreserved characters are decoded once. Other escapes are kept, with upper-case digits (RFC 3986
+/// §6.2.2), so `%2F` never becomes a separator. Non-ASCII bytes are escaped, and so is the backslash, which is
+/// invalid in a URI and which some backends treat as a slash. Then dot segments are resolved (RFC 3986 §5.2.4).
+/// Repeated slashes are kept, because backends may distinguish them. An empty path is `/`, and the `*` of `OPTIONS
+/// *` is unchanged.
 ///
 /// # Errors
-/// When the path is not absolute, or has a malformed escape or a byte that no path has.
+/// When the path is not absolute, or contains a malformed escape or a forbidden byte.
 pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
     match path {
         "" => return Ok(Cow::Borrowed("/")),
@@ -43,7 +44,7 @@ pub fn canonical_path(path: &str) -> Result<Cow<'_, str>, PathError> {
     Ok(Cow::Owned(without_dot_segments(&decoded).unwrap_or(decoded)))
 }
 
-/// Whether every byte stands for itself. Written as folds without exits, which compile to vector instructions.
+/// Whether no byte needs normalizing. A fold without early exit compiles to vector instructions.
 fn is_plain(path: &[u8]) -> bool {
     !path
         .iter()
@@ -84,7 +85,7 @@ fn push_escape(out: &mut String, byte: u8) {
     out.extend(['%', digit(byte >> 4), digit(byte & 15)]);
 }
 
-/// The path with its dot segments resolved, or nothing if it has none.
+/// The path with its dot segments resolved. `None` if it has none.
 pub(crate) fn without_dot_segments(path: &str) -> Option<String> {
     let bytes = path.as_bytes();
     let pairs = bytes.iter().zip(bytes.iter().skip(1));
@@ -116,15 +117,15 @@ fn is_dot_segment(segment: &str) -> bool {
     matches!(segment, "." | "..")
 }
 
-/// What a filter puts in the place of a path, or of a path's prefix: a path in canonical form.
+/// A filter's replacement for a path or a path prefix, in canonical form.
 ///
-/// Source: HTTPPathModifier, whose values are any text for the API. What would end the path in a request line, in
-/// Location or in a field (a query, a fragment, a space, a line's end) is none.
+/// Source: HTTPPathModifier, for which the API accepts any text. Text that would end the path in a request line or
+/// a header (a query, a fragment, a space, a newline) is rejected here.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct ReplacementPath(Arc<str>);
 
 impl ReplacementPath {
-    /// The path that a text names, from the root even where the text has no slash before it; or nothing.
+    /// Parses a replacement, adding a leading slash if it is missing. `None` if it is invalid.
     #[must_use]
     pub fn new(text: &str) -> Option<ReplacementPath> {
         if text.contains('?') {
@@ -150,7 +151,7 @@ mod tests {
         canonical_path(path).map(Cow::into_owned)
     }
 
-    /// RFC 3986 §5.2.4, and what is above the root is the root.
+    /// RFC 3986 §5.2.4. `..` at the root stays at the root.
     #[test]
     fn dot_segments_are_resolved() {
         for (given, expected) in [
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_looks_like_dot_segments_stays() {
+    fn segments_that_only_contain_dots_are_kept() {
         for path in
             ["/.well-known/x", "/!~user", "/...", "/a/..b/c..", "/..;/adm", "//adm", "/a//b/", "/a.b", "/"]
         {
@@ -182,7 +183,7 @@ mod tests {
         }
     }
 
-    /// RFC 3986 §6.2.2: what is unreserved is decoded once, the rest keeps its escape.
+    /// RFC 3986 §6.2.2: unreserved characters are decoded once, and other escapes are kept.
     #[test]
     fn only_unreserved_escapes_are_decoded() {
         for (given, expected) in [
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_path_is_refused() {
+    fn invalid_paths_are_rejected() {
         for path in ["/%zz", "/%", "/%4", "/a%", "/%+1", "/%%41"] {
             assert_eq!(canonical(path), Err(PathError::MalformedEscape), "{path}");
         }
@@ -213,7 +214,7 @@ mod tests {
         assert_eq!(canonical("**"), Err(PathError::NotAbsolute));
     }
 
-    /// Whatever stands in a filter, a request stays one request and Location one field.
+    /// No filter value can split a request or the Location header.
     #[test]
     fn a_replacement_cannot_end_the_path() {
         for text in [
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_path_is_the_root_and_an_asterisk_itself() {
+    fn an_empty_path_is_the_root_and_an_asterisk_is_unchanged() {
         assert_eq!(canonical("").as_deref(), Ok("/"));
         assert_eq!(canonical("*").as_deref(), Ok("*"));
     }

@@ -13,7 +13,7 @@ pub const MAX_PATH_VARIANTS: usize = 16;
 #[error("a backend may read the path in more than {MAX_PATH_VARIANTS} other ways")]
 pub struct TooManyVariants;
 
-/// What backends do to paths. Each gives nothing where it would change nothing.
+/// The normalizations that backends apply to paths. Each returns `None` if it changes nothing.
 const STEPS: [fn(&str) -> Option<String>; 6] = [
     |path| decoded(path, "%2F", "/"),
     |path| decoded(path, "%5C", "/"),

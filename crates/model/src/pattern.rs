@@ -19,7 +19,7 @@ use compiled::Compiled;
 #[derive(Clone, Debug)]
 pub struct Pattern(Arc<Compiled>);
 
-/// Why a regular expression is not taken.
+/// Why a regular expression is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(transparent)]
 pub struct PatternError(Reason);
@@ -45,7 +45,7 @@ impl PatternError {
 }
 
 impl Pattern {
-    /// Bytes that the automaton of one pattern may take; beyond it the pattern is refused in every engine.
+    /// The size limit of one pattern's automaton, in bytes. Both engines reject larger patterns.
     pub const MAX_BYTES: usize = 256 * 1024;
 
     /// Up to this many [`repetition_bytes`](Self::repetition_bytes) a pattern costs about what any other does. Room for
@@ -128,12 +128,12 @@ fn parse(text: &str) -> Result<Ast, PatternError> {
     Ok(ast)
 }
 
-/// In one line, since conditions and diagnostics quote it; the error's own text draws the expression.
+/// A one-line message, because conditions and diagnostics quote it. The parser's own message spans several lines.
 fn parse_fault(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
 }
 
-/// What Rust's syntax takes and RE2's does not: class operations `[a&&b]`, nested classes and comments by `x`.
+/// Rejects syntax that Rust accepts and RE2 does not: class operations (`[a&&b]`), nested classes and the `x` flag.
 fn reject_rust_only(ast: &Ast) -> Result<(), PatternError> {
     struct Check;
     impl ast::Visitor for Check {
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_one_engine_takes_is_refused() {
+    fn syntax_outside_the_common_subset_is_rejected() {
         for text in [r"\p{L}", "[a&&b]", "[a[b]]", "(?x)a b", "(?u)a", r"\<a", "(?=a)", r"(a)\1", "a)(b"] {
             assert!(Pattern::new(text).is_err(), "{text} was taken");
         }
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_over_the_size_limit_is_refused() {
+    fn a_pattern_over_the_size_limit_is_rejected() {
         let text = "(?:a{1000}){1000}";
         assert!(Pattern::new(text).unwrap_err().is_too_large());
         assert!(Pattern::validate(text).unwrap_err().is_too_large());

@@ -67,7 +67,7 @@ pub(crate) fn private_key(pem: &[u8]) -> Option<Option<PrivateKeyDer<'static>>> 
     Some(block.body.and_then(|body| decode(block.label, body)))
 }
 
-/// What an entry holds that lacks the expected block, where that can be told.
+/// What an entry contains instead of the expected block, if that can be determined.
 pub(crate) fn mistake(pem: &[u8]) -> Option<PemMistake> {
     match pem {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(PemMistake::Utf16),
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_instead_is_named() {
+    fn unexpected_content_is_identified() {
         let labelled = |label: &str| ONE.replace("CERTIFICATE", label).into_bytes();
         let traditional =
             ONE.replace("CERTIFICATE", "RSA PRIVATE KEY").replace("AQID", "Proc-Type: 4,ENCRYPTED\n");

@@ -43,7 +43,8 @@ impl Rule {
     fn is_closed(&self) -> bool {
         let Action::Fail(failure) = &self.action else { return false };
         match failure.reason {
-            // A whole rule fails for a backend only if that is the service of a filter, which the rule then no longer has.
+            // A whole rule fails with a backend reason only if that backend is a filter's service. The filter is
+            // then missing from the rule.
             FailureReason::RuleInvalid
             | FailureReason::FilterUnresolved
             | FailureReason::BackendInvalid

@@ -1,8 +1,8 @@
-//! Why an exchange ended as it did: the reason codes of access log, metrics and debug header.
+//! Reason codes: why a request, connection or flow ended. Access logs, metrics and the debug header report them.
 
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])* $variant:ident = $code:literal,)*) => {
-        /// A reason code. Its text is stable: users' alerts name it.
+        /// A reason code. Its text is stable, because users' alerts depend on it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(u8)]
         pub enum Reason {
@@ -25,17 +25,17 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The backend answered.
+    /// The backend responded.
     Ok = "ok",
-    /// A filter of the rule answered with a redirect.
+    /// The rule responded with a redirect.
     Redirect = "redirect",
-    /// The CORS filter of the rule answered a preflight request.
+    /// The CORS filter responded to a preflight request.
     Preflight = "cors_preflight",
-    /// The service that is asked whether a request may pass let it not.
+    /// The authorization service denied the request.
     AuthDenied = "auth_denied",
-    /// The service that is asked whether a request may pass did not answer.
+    /// The authorization service gave no valid response.
     AuthFailed = "auth_failed",
-    /// No listener of the port takes the host.
+    /// No listener of the port matches the host.
     NoListener = "no_listener",
     /// The listener has no rule for the request.
     NoRule = "no_rule",
@@ -45,27 +45,27 @@ reasons! {
     AmbiguousPath = "ambiguous_path",
     /// The rule is invalid.
     RuleInvalid = "rule_invalid",
-    /// A filter of the rule or of its listener cannot be run, or refers to what cannot be used.
+    /// A filter of the rule or of its listener cannot run, or has an unusable reference.
     FilterUnresolved = "filter_unresolved",
-    /// The chosen backend does not exist, may not be referred to, or cannot be spoken to.
+    /// The selected backend does not exist, is not permitted, or has no supported protocol.
     BackendInvalid = "backend_invalid",
-    /// The chosen backend is guarded by something that cannot be enforced.
+    /// The selected backend has a protection that cannot be enforced.
     BackendGuarded = "backend_guarded",
     /// The rule names no backend.
     NoBackends = "no_backends",
     /// All weights are zero.
     ZeroWeight = "zero_weight",
-    /// The backend has no endpoint that takes requests.
+    /// The backend has no usable endpoint.
     NoEndpoint = "no_endpoint",
-    /// The endpoint may not be spoken to: it is the proxy's own admin address.
+    /// The endpoint's address is not allowed, for example because it is the proxy's own admin address.
     EndpointForbidden = "endpoint_forbidden",
     /// The endpoint's name does not resolve.
     ResolveFailed = "resolve_failed",
     /// The endpoint refused the connection.
     ConnectRefused = "connect_refused",
-    /// The endpoint did not take the connection in time.
+    /// Connecting to the endpoint timed out.
     ConnectTimeout = "connect_timeout",
-    /// The endpoint took nothing more of the request, and gave no answer, in time.
+    /// The endpoint stopped reading the request and did not respond in time.
     SendTimeout = "send_timeout",
     /// The endpoint could not be reached.
     ConnectFailed = "connect_failed",
@@ -73,63 +73,63 @@ reasons! {
     UpstreamTls = "upstream_tls",
     /// The endpoint's certificate is not trusted, or not that of the backend.
     UpstreamCertificate = "upstream_certificate",
-    /// Too many requests wait for the backend.
+    /// Too many requests are pending for the backend.
     UpstreamOverflow = "upstream_overflow",
-    /// The endpoint said that it did not process the request, and would not take it anew.
+    /// The endpoint refused the stream without processing it, and a retry was not possible or was refused too.
     UpstreamRefused = "upstream_refused",
-    /// The endpoint closed the connection before or within its answer.
+    /// The endpoint closed the connection before or during its response.
     UpstreamReset = "upstream_reset",
-    /// The endpoint's answer breaks HTTP.
+    /// The endpoint's response violates HTTP.
     UpstreamProtocol = "upstream_protocol",
-    /// The rule's `timeouts.request` ended.
+    /// The rule's `timeouts.request` expired.
     RequestTimeout = "request_timeout",
-    /// The rule's `timeouts.backendRequest` ended.
+    /// The rule's `timeouts.backendRequest` expired.
     BackendTimeout = "backend_timeout",
-    /// The client's request breaks HTTP.
+    /// The client's request violates HTTP.
     BadRequest = "bad_request",
     /// The request's head exceeds a limit.
     HeadTooLarge = "head_too_large",
     /// The request's body exceeds a limit.
     BodyTooLarge = "body_too_large",
-    /// The client takes no fields as large as the answer's.
+    /// The response headers exceed the client's limit.
     AnswerTooLarge = "answer_too_large",
     /// The client did not send its head or body in time.
     ClientTimeout = "client_timeout",
-    /// Neither side of the connection or flow said anything for too long.
+    /// The connection or flow was idle for too long.
     Idle = "idle",
-    /// The configuration leads the flow elsewhere.
+    /// A configuration change routes the flow elsewhere.
     Rerouted = "rerouted",
-    /// The port has as many UDP flows as it may.
+    /// The port has reached its limit of UDP flows.
     FlowLimit = "flow_limit",
     /// The client closed the connection or reset the stream.
     ClientClosed = "client_closed",
-    /// An upgrade or expectation that is not taken.
+    /// An unsupported upgrade or expectation.
     Unsupported = "unsupported",
-    /// The port has as many connections as it may.
+    /// The port has reached its connection limit.
     ConnectionLimit = "connection_limit",
     /// The system has no file descriptor or memory left.
     OutOfDescriptors = "out_of_descriptors",
     /// The client's PROXY header is missing or malformed.
     ProxyHeader = "proxy_header",
-    /// The client is not among the trusted proxies, and the port is for PROXY headers.
+    /// The port expects PROXY headers, and the client is not a trusted proxy.
     UntrustedProxy = "untrusted_proxy",
-    /// No listener takes the server name of the TLS handshake.
+    /// No listener matches the SNI of the TLS handshake.
     UnknownServerName = "unknown_server_name",
     /// The listener has no usable certificate.
     NoCertificate = "no_certificate",
     /// The TLS handshake failed.
     TlsHandshake = "tls_handshake",
-    /// The client showed no certificate that the listener trusts.
+    /// The client presented no certificate that the listener trusts.
     ClientCertificate = "client_certificate",
     /// Too many streams of the HTTP/2 or 3 connection were reset.
     StreamResets = "stream_resets",
-    /// The client broke HTTP/2 or flooded the connection.
+    /// The client violated HTTP/2 or flooded the connection.
     Http2Protocol = "http2_protocol",
-    /// The client broke HTTP/3 or flooded the connection.
+    /// The client violated HTTP/3 or flooded the connection.
     Http3Protocol = "http3_protocol",
-    /// The proxy ended before the exchange did.
+    /// The proxy shut down before the exchange ended.
     Shutdown = "shutdown",
-    /// A fault of our own.
+    /// An internal error.
     Internal = "internal",
 }
 

@@ -1,34 +1,33 @@
-//! What is tried again.
+//! Retry policies.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// What is tried again, and how often.
+/// Which requests are retried, and how often.
 ///
-/// Source: HTTPRouteRetry, GEP-1731. Connections that cannot be made and requests that a backend refuses to process
-/// are tried again in any case.
+/// Source: HTTPRouteRetry, GEP-1731. Connection failures and requests that a backend refuses to process are always
+/// retried.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Retry {
-    /// The statuses of answers that are not taken for the last word, 400 to 599, whatever the method.
+    /// The response statuses to retry, 400 to 599, for any method.
     pub codes: Vec<u16>,
-    /// How often after the first try, at most.
+    /// The maximum number of retries after the first attempt.
     pub attempts: u32,
-    /// The base of the pauses, which double from one to the next.
+    /// The base interval of the exponential backoff.
     #[serde(with = "crate::serial::time")]
     pub backoff: Duration,
 }
 
 impl Retry {
-    /// The base of the pauses where the rule names none: longer than most restarts of a connection take, and short
-    /// enough not to be noticed.
+    /// The default base interval: longer than most reconnections take, and short enough to go unnoticed.
     pub const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
-    /// The longest pause, in bases.
+    /// The maximum backoff, as a multiple of the base interval.
     const LONGEST: u32 = 10;
 
-    /// The pause before a further attempt, the first further one being number 0. `random` is any number: it makes
-    /// the pause up to half as long again, so that those who failed together do not come back together.
+    /// The backoff before retry `number`, counted from 0. `random` adds up to 50 % of jitter, so that requests that
+    /// failed together are not retried together.
     #[must_use]
     pub fn pause(&self, number: u32, random: u64) -> Duration {
         let longest = self.backoff.saturating_mul(Retry::LONGEST);
@@ -49,7 +48,7 @@ mod tests {
 
     /// HTTPRouteRetry.backoff: the base interval of an exponential strategy, with jitter and a maximum.
     #[test]
-    fn pauses_double_up_to_ten_times_the_base() {
+    fn the_backoff_doubles_up_to_ten_times_the_base() {
         assert_eq!(pauses(1000, 0), [1000, 2000, 4000, 8000, 10_000, 10_000]);
         assert_eq!(pauses(1000, 500), [1500, 3000, 6000, 10_000, 10_000, 10_000]);
         assert_eq!(pauses(0, 500), [0; 6]);

@@ -10,7 +10,7 @@ use crate::{
     Retry, RuleId,
 };
 
-/// A route as one listener takes it.
+/// A route as attached to one listener.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Route {
@@ -20,7 +20,7 @@ pub struct Route {
     pub age: Age,
     /// The route's own hostnames, never their intersection with a listener's; `[Any]` if it names none.
     pub hostnames: Vec<HostPattern>,
-    /// Its rules in order, invalid ones included: they answer with [`Action::Fail`].
+    /// Its rules in order. Invalid ones are included, with [`Action::Fail`].
     pub rules: Vec<Arc<Rule>>,
 }
 
@@ -30,16 +30,17 @@ pub struct Route {
 pub struct Rule {
     /// Which rule this is.
     pub id: RuleId,
-    /// Any of these takes the request; never empty.
+    /// The rule matches if any of these does. Never empty.
     pub matches: Vec<Match>,
-    /// Filters on requests and answers, in order.
+    /// Its filters as written. [`Listener::filter_chain`](crate::Listener::filter_chain) puts them in the order in
+    /// which they run.
     pub filters: Vec<Filter>,
-    /// What becomes of a request.
+    /// What it does with a request.
     pub action: Action,
-    /// How long it may take.
+    /// Its timeouts.
     #[serde(default)]
     pub timeouts: Timeouts,
-    /// What is tried again. Without it a connection that cannot be made is followed by one to another endpoint.
+    /// The retry policy. Without one, a failed connection is retried once, on another endpoint.
     pub retry: Option<Retry>,
 }
 
@@ -60,45 +61,45 @@ impl Rule {
         }
     }
 
-    /// Who is asked whether a request may pass, in order.
+    /// Its ExternalAuth filters, in order.
     pub fn auths(&self) -> impl Iterator<Item = &ExternalAuth> {
         self.filters
             .iter()
             .filter_map(|filter| if let Filter::Auth(auth) = filter { Some(auth) } else { None })
     }
 
-    /// Where copies of requests go.
+    /// Its RequestMirror filters.
     pub fn mirrors(&self) -> impl Iterator<Item = &Mirror> {
         self.filters
             .iter()
             .filter_map(|filter| if let Filter::Mirror(mirror) = filter { Some(mirror) } else { None })
     }
 
-    /// The clusters that it leads to, some of them perhaps more than once.
+    /// The clusters of its backends and filters, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         let backends = self.backends();
-        // Who fails every request asks nobody, and copies none.
+        // A rule that fails every request neither authorizes nor mirrors.
         let serves = !matches!(self.action, Action::Fail(_));
         let beside = self.filters.iter().filter_map(Filter::cluster);
         backends.iter().filter_map(WeightedBackend::cluster).chain(beside.filter(move |_| serves))
     }
 
-    /// What browsers are told about requests of other origins, if anything.
+    /// Its CORS filter, if any.
     #[must_use]
     pub fn cors(&self) -> Option<&Cors> {
         self.filters.iter().find_map(|filter| if let Filter::Cors(cors) = filter { Some(cors) } else { None })
     }
 }
 
-/// What becomes of a request that a rule takes.
+/// What a rule does with a matching request.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Action {
-    /// It is sent to one of these backends.
+    /// Forwards it to one of these backends.
     Forward(Forward),
-    /// It is answered with a redirect.
+    /// Responds with a redirect.
     Redirect(Redirect),
-    /// It is answered with an error.
+    /// Responds with an error.
     Fail(Failure),
 }
 
@@ -110,7 +111,7 @@ pub struct Forward {
     pub backends: Vec<WeightedBackend>,
 }
 
-/// A backend and its share.
+/// A backend and its weight.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WeightedBackend {
@@ -118,16 +119,16 @@ pub struct WeightedBackend {
     pub origin: Origin,
     /// The port that the reference names.
     pub port: Option<u16>,
-    /// Its part of the sum of weights, 0 to 1,000,000.
+    /// Its weight, 0 to 1,000,000.
     pub weight: u32,
-    /// Where its share goes.
+    /// Where its requests go.
     pub target: Target,
-    /// Filters on its share alone, applied after the rule's.
+    /// Filters for this backend only, applied after the rule's.
     pub filters: Vec<Filter>,
 }
 
 impl WeightedBackend {
-    /// The cluster that its share goes to.
+    /// The cluster that its requests go to.
     #[must_use]
     pub fn cluster(&self) -> Option<&ClusterKey> {
         match &self.target {
@@ -137,25 +138,25 @@ impl WeightedBackend {
     }
 }
 
-/// Where a backend's share goes.
+/// Where a backend's requests go.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Target {
-    /// To an endpoint of this cluster; without a usable endpoint the answer is 503.
+    /// To an endpoint of this cluster. Without a usable endpoint the response is 503.
     Cluster(ClusterKey),
-    /// It is answered with an error.
+    /// Nowhere: they get an error response.
     Fail(Failure),
 }
 
-/// An error that the configuration demands.
+/// An error response that follows from the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
     /// The status, 500 or 503.
     pub status: u16,
-    /// Why, as the access log and the metrics say it.
+    /// The reason for access logs and metrics.
     pub reason: FailureReason,
-    /// Why, to a person who reads `explain`.
+    /// The reason in words, for `explain`.
     pub message: Arc<str>,
 }
 
@@ -165,11 +166,11 @@ pub struct Failure {
 pub enum FailureReason {
     /// The rule is invalid.
     RuleInvalid,
-    /// A filter of the rule, or of its listener, cannot be run, or refers to what cannot be used.
+    /// A filter of the rule or of its listener cannot run, or has an unusable reference.
     FilterUnresolved,
-    /// The backend does not exist, may not be referred to, or cannot be spoken to.
+    /// The backend does not exist, is not permitted, or has no supported protocol.
     BackendInvalid,
-    /// The backend is guarded by something that this engine cannot yet enforce.
+    /// The backend has a protection that this engine cannot enforce yet.
     BackendGuarded,
     /// The rule names no backend.
     NoBackends,
@@ -192,9 +193,9 @@ impl FailureReason {
     }
 }
 
-/// How long a request may take; none means no bound.
+/// The timeouts of a request. `None` means no timeout.
 ///
-/// Source: HTTPRouteTimeouts. Both run to the end of the answer; an upgraded connection is free of them.
+/// Source: HTTPRouteTimeouts. Both run until the end of the response. They do not apply to upgraded connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Timeouts {

@@ -1,5 +1,5 @@
-//! How a model is shown: by field names, with names and addresses as texts, and without keys. What has another form
-//! where programs read it (`is_human_readable` tells) has that in [`read`], with everything that reads.
+//! Serialization of the model: names and addresses become strings, and private keys are redacted. A few types have
+//! a different form for programs than for people (`is_human_readable`). Deserialization is in [`read`].
 
 mod read;
 pub(crate) mod time;
@@ -16,7 +16,7 @@ use crate::{
     OriginPattern, Pattern, Ports, SignatureScheme, Transport,
 };
 
-/// What stands in the place of a key.
+/// The placeholder for a private key.
 const REDACTED: &str = "[redacted]";
 
 macro_rules! as_displayed {
@@ -53,7 +53,7 @@ macro_rules! as_text {
 as_text!(Pattern, FormatString, Alpn, CipherSuite, Curve, SignatureScheme);
 
 impl Serialize for HeaderValue {
-    /// To people as text, whatever bytes it has.
+    /// The human-readable form is lossy UTF-8.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if to.is_human_readable() {
             to.serialize_str(&String::from_utf8_lossy(self.as_bytes()))
@@ -64,14 +64,14 @@ impl Serialize for HeaderValue {
 }
 
 impl Serialize for EndpointAddress {
-    /// To people as text, in which a name may look like an address.
+    /// The human-readable form is a string, in which a name may be indistinguishable from an address.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if to.is_human_readable() { to.collect_str(self) } else { read::Address::of(self).serialize(to) }
     }
 }
 
 impl Serialize for Age {
-    /// In seconds since the epoch, or nothing.
+    /// Seconds since the epoch, or null.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.seconds().serialize(to)
     }
@@ -95,7 +95,7 @@ impl Serialize for CaBundle {
 }
 
 impl Serialize for CaSet {
-    /// The objects that the certificates are of.
+    /// The objects that the certificates come from.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(self.origins())
     }

@@ -1,6 +1,6 @@
-//! A list whose versions share what they have in common.
+//! A persistent list: its versions share unchanged nodes.
 //!
-//! It is our own for the sake of [`SharedList::since`], which must see what two versions share.
+//! It is implemented here because [`SharedList::since`] needs to see which nodes two versions share.
 
 mod difference;
 mod iter;
@@ -18,14 +18,14 @@ pub use difference::Difference;
 pub use iter::Items;
 use node::Node;
 
-/// A list of shared items. A copy costs nothing; a change, and finding it again, costs the logarithm of the length.
+/// A persistent list of shared items. Cloning is O(1); making a change, and finding it again, is O(log n).
 pub struct SharedList<T> {
     /// No node is empty.
     root: Option<Arc<Node<T>>>,
 }
 
 impl<T> SharedList<T> {
-    /// An empty one.
+    /// An empty list.
     #[must_use]
     pub const fn new() -> Self {
         SharedList { root: None }
@@ -55,21 +55,21 @@ impl<T> SharedList<T> {
         self.root.as_ref()?.first()
     }
 
-    /// The item at a place.
+    /// The item at an index.
     #[must_use]
     pub fn get(&self, index: usize) -> Option<&Arc<T>> {
         self.root.as_ref()?.run_from(index).first()
     }
 
-    /// The place of an item in a sorted list, as [`slice::binary_search_by`] finds it.
+    /// The index of an item in a sorted list, like [`slice::binary_search_by`].
     ///
     /// # Errors
-    /// With the place where it would be.
+    /// The index at which it would be inserted.
     pub fn search(&self, order: impl Fn(&T) -> Ordering) -> Result<usize, usize> {
         self.root.as_ref().map_or(Err(0), |root| root.search(&order))
     }
 
-    /// Adds an item before the one at a place; at the end if there is none.
+    /// Inserts an item at an index, or at the end if that is out of range.
     pub fn insert(&mut self, index: usize, item: Arc<T>) {
         let Some(root) = &mut self.root else {
             self.root = Some(Arc::new(Node::Leaf(vec![item])));
@@ -80,14 +80,14 @@ impl<T> SharedList<T> {
         }
     }
 
-    /// Puts an item instead of the one at a place, if there is one.
+    /// Replaces the item at an index, if there is one.
     pub fn replace(&mut self, index: usize, item: Arc<T>) {
         if let Some(root) = &mut self.root {
             Arc::make_mut(root).replace(index, item);
         }
     }
 
-    /// Removes the item at a place, if there is one.
+    /// Removes the item at an index, if there is one.
     pub fn remove(&mut self, index: usize) {
         let Some(root) = self.root.as_mut().filter(|root| index < root.len()) else { return };
         Arc::make_mut(root).remove(index);
@@ -97,7 +97,7 @@ impl<T> SharedList<T> {
         self.root.take_if(|root| root.len() == 0);
     }
 
-    /// Has an item, or none, where [`SharedList::search`] has led.
+    /// Inserts, replaces or removes the item at a result of [`SharedList::search`].
     pub fn set(&mut self, place: Result<usize, usize>, item: Option<Arc<T>>) {
         match (place, item) {
             (Ok(index), Some(item)) => self.replace(index, item),

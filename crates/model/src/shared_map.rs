@@ -1,4 +1,4 @@
-//! An ordered map whose versions share what they have in common.
+//! A persistent ordered map: its versions share unchanged nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -58,12 +58,12 @@ impl<K: Ord, V> SharedMap<K, V> {
         self.place(key).is_ok()
     }
 
-    /// Gives a key a value.
+    /// Inserts or replaces a value.
     pub fn insert(&mut self, key: K, value: V) {
         self.update(key, |_| Some(value));
     }
 
-    /// Gives a key the value, or none, that is made of the one that it has.
+    /// Computes a key's new value from its current one. `None` removes the key.
     pub fn update(&mut self, key: K, make: impl FnOnce(Option<&V>) -> Option<V>) {
         let place = self.place(&key);
         let entry = make(self.at(place)).map(|value| Arc::new((key, value)));

@@ -1,4 +1,4 @@
-//! TLS towards clients.
+//! Downstream TLS.
 
 mod names;
 
@@ -10,26 +10,26 @@ pub use names::Named;
 
 use crate::{CaSet, Certificate};
 
-/// How a listener ends TLS.
+/// How a listener terminates TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsServer {
     /// In the order of `certificateRefs`; never empty. Chosen by name, then by what the client can verify, then
     /// by order.
     pub certificates: Vec<Arc<Certificate>>,
-    /// The rest.
+    /// Versions, ciphers and ALPN.
     pub options: TlsOptions,
-    /// Whom it lets in; nothing is everybody.
+    /// Client certificate validation (mTLS). `None` accepts all clients.
     pub clients: Option<Arc<ClientValidation>>,
 }
 
-/// How clients prove who they are.
+/// How client certificates are validated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClientValidation {
-    /// What happens to those that do not.
+    /// What happens to clients without a valid one.
     pub mode: ClientMode,
-    /// Whom their certificates must come from.
+    /// The trusted CAs.
     pub authorities: Arc<CaSet>,
 }
 
@@ -37,26 +37,26 @@ pub struct ClientValidation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ClientMode {
-    /// They are refused.
+    /// They are rejected.
     AllowValidOnly,
-    /// They are served, and the backend decides: it is told of valid certificates alone.
+    /// They are served, and the backend decides. Only valid certificates are forwarded to it.
     AllowInsecureFallback,
 }
 
-/// TLS settings of a listener; lists are in order of preference and, but for `alpn`, never empty.
+/// TLS settings. Lists are in order of preference, and only `alpn` may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsOptions {
-    /// Application protocols; none for a listener below HTTP that names none. With one of them, the others are
-    /// refused even to clients without ALPN.
+    /// The ALPN protocols; empty for an L4 listener that configures none. If only one is listed, the others are
+    /// rejected even for clients without ALPN.
     pub alpn: Vec<Alpn>,
     /// Lowest version.
     pub min_version: TlsVersion,
     /// Highest version.
     pub max_version: TlsVersion,
-    /// Suites of TLS 1.2; without effect on TLS 1.3.
+    /// The cipher suites for TLS 1.2. They have no effect on TLS 1.3.
     pub cipher_suites: Vec<CipherSuite>,
-    /// Groups for the key exchange, our order before the client's.
+    /// The key exchange groups. This order takes precedence over the client's.
     pub curves: Vec<Curve>,
     /// Schemes that the server signs with.
     pub signature_schemes: Vec<SignatureScheme>,
@@ -96,7 +96,7 @@ impl Default for TlsOptions {
     }
 }
 
-/// A version that engines serve.
+/// A supported TLS version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TlsVersion {
@@ -115,7 +115,7 @@ pub enum Alpn {
     Http11,
 }
 
-/// A suite of TLS 1.2.
+/// A cipher suite of TLS 1.2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the names are OpenSSL's, spelled as Rust does")]
 pub enum CipherSuite {
@@ -130,7 +130,7 @@ pub enum CipherSuite {
 /// A group for the key exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Curve {
-    /// X25519 with ML-KEM-768, against an attacker who keeps traffic for a quantum computer.
+    /// X25519 with ML-KEM-768, a post-quantum hybrid.
     X25519MlKem768,
     /// X25519 (RFC 7748)
     X25519,
@@ -140,7 +140,7 @@ pub enum Curve {
     P384,
 }
 
-/// A way to sign (RFC 8446 §4.2.3).
+/// A signature scheme (RFC 8446 §4.2.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the names are RFC 8446's, spelled as Rust does")]
 pub enum SignatureScheme {

@@ -1,4 +1,4 @@
-//! Where a proxy stands, and which endpoints are meant for proxies that stand there.
+//! Topology-aware routing: a proxy's locality, and the endpoints that it prefers.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Endpoint, EndpointState, Endpoints};
 
-/// Where a proxy stands.
+/// Where a proxy runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Locality {
     /// The zone, as nodes are labelled with it (`topology.kubernetes.io/zone`); none if it is not known.
@@ -15,7 +15,7 @@ pub struct Locality {
     pub node: Option<Arc<str>>,
 }
 
-/// For whom an endpoint is meant. A hint: nobody is refused elsewhere.
+/// An endpoint's topology hints. They express a preference, not a restriction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Hints {
@@ -25,25 +25,25 @@ pub struct Hints {
     pub nodes: Vec<Arc<str>>,
 }
 
-/// Which of a backend's endpoints take the requests of a proxy.
+/// Which of a backend's endpoints a proxy uses.
 ///
 /// Source: `EndpointConditions` and `EndpointHints` field documentation, KEP-1669, KEP-2433, KEP-3015; what kube-proxy
 /// does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// The ready ones that are meant for its node: every ready one has a hint of nodes.
+    /// The ready endpoints hinted for its node. Requires node hints on all ready endpoints.
     SameNode,
-    /// The ready ones that are meant for its zone: every ready one has a hint of zones.
+    /// The ready endpoints hinted for its zone. Requires zone hints on all ready endpoints.
     SameZone,
-    /// All that are ready.
+    /// All ready endpoints.
     Ready,
-    /// None is ready: those that are ending but still serve.
+    /// None is ready, so those that are terminating but still serving.
     Draining,
 }
 
 impl Selection {
-    /// What holds for a proxy that stands there. One hint that is missing, or fits nowhere, leaves all of its kind out
-    /// of account: a part of the endpoints must not get the whole of the requests because the others say nothing.
+    /// The selection for a proxy in this locality. Hints of one kind are ignored if an endpoint lacks them or none
+    /// matches. Otherwise a few endpoints could get all traffic just because the others have no hints.
     #[must_use]
     pub fn of(endpoints: &Endpoints, at: &Locality) -> Selection {
         let ready = || endpoints.endpoints.iter().filter(|endpoint| endpoint.state == EndpointState::Ready);
@@ -63,7 +63,7 @@ impl Selection {
         }
     }
 
-    /// Whether an endpoint is one of these.
+    /// Whether an endpoint is selected.
     #[must_use]
     pub fn takes(self, endpoint: &Endpoint, at: &Locality) -> bool {
         let names = |hints: &[Arc<str>], place: &Option<Arc<str>>| {
@@ -102,8 +102,8 @@ mod tests {
         }
     }
 
-    /// In words: of the ready ones those for the node, if each says for which it is; else those for the zone, if each
-    /// says for which; else all; and those that drain, if none is ready. No such set is empty but the last.
+    /// The ready endpoints for the node, if all have node hints; else those for the zone, if all have zone hints;
+    /// else all ready ones; else the draining ones. Empty sets are skipped.
     fn oracle(endpoints: &Endpoints, at: &Locality) -> BTreeSet<EndpointAddress> {
         let with = |wanted: &dyn Fn(&Endpoint) -> bool| -> BTreeSet<EndpointAddress> {
             let found = endpoints.endpoints.iter().filter(|endpoint| wanted(endpoint));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     proptest! {
-        /// What is selected is what the words say, wherever the proxy stands.
+        /// The selection equals the oracle's in any locality.
         #[test]
         fn selection_agrees_with_the_oracle(
             given in prop::collection::vec((prop::bool::weighted(0.7), hints(), hints()), 0..6),

@@ -1,4 +1,4 @@
-//! Whom certificates must come from, parsed and checked once.
+//! Trusted CA certificates, parsed and checked once.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct CaBundle {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct CaCertificate {
     der: CertificateDer<'static>,
-    /// Whether it may vouch for others (RFC 5280 §4.2.1.9). One that may not is trusted as itself alone.
+    /// Whether it may sign other certificates (RFC 5280 §4.2.1.9). If not, it is only trusted as a pinned leaf.
     is_authority: bool,
     /// Seconds of the Unix epoch.
     valid: (i64, i64),
@@ -42,7 +42,8 @@ pub enum CaError {
 }
 
 impl CaBundle {
-    /// Parses PEM certificates. One that is malformed spoils the whole: what it was to admit cannot be known.
+    /// Parses PEM certificates. One malformed certificate invalidates the bundle, because what it was meant to
+    /// trust is unknown.
     ///
     /// # Errors
     /// When there is none, or one is malformed.
@@ -54,7 +55,7 @@ impl CaBundle {
         CaBundle::from_der(origin, certificates)
     }
 
-    /// The same of what was taken out of its PEM before.
+    /// The same from DER.
     ///
     /// # Errors
     /// When there is none, or one is malformed.
@@ -88,7 +89,7 @@ impl CaCertificate {
         let validity = parsed.validity();
         let valid = (validity.not_before.timestamp(), validity.not_after.timestamp());
         let constraints = parsed.basic_constraints().ok()?;
-        // Certificates of version 1 have no extensions, and are what some old authorities are.
+        // X.509 v1 certificates have no extensions, and some old CAs still use them.
         let is_authority =
             constraints.map_or(parsed.version() == X509Version::V1, |constraints| constraints.value.ca);
         if is_authority {
@@ -135,24 +136,24 @@ impl CaSet {
         self.bundles.iter().map(|bundle| bundle.origin())
     }
 
-    /// Those that may vouch for others; perhaps none.
+    /// The trust anchors. May be empty.
     #[must_use]
     pub fn roots(&self) -> &Arc<RootCertStore> {
         &self.roots
     }
 
-    /// The certificates that may vouch for others, in order.
+    /// The certificates that may sign others, in order.
     pub fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         self.certificates().filter(|ca| ca.is_authority).map(|ca| &ca.der)
     }
 
-    /// All certificates in order, those that may vouch for others and those that are trusted as themselves.
+    /// All certificates in order: CAs and pinned leaves.
     pub fn all(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         self.certificates().map(|ca| &ca.der)
     }
 
-    /// Whether a certificate is, byte for byte, one of these, and valid at this second of the Unix epoch: it is
-    /// trusted then whoever issued it.
+    /// Whether a certificate is byte for byte one of these and valid at `now`, in seconds since the Unix epoch. It
+    /// is then trusted regardless of its issuer.
     #[must_use]
     pub fn names_itself(&self, leaf: &[u8], now: i64) -> bool {
         let same = self.certificates().find(|ca| *ca.der == *leaf);
@@ -164,7 +165,7 @@ impl CaSet {
     }
 }
 
-/// Two are equal when they admit the same, whatever object says so.
+/// Two sets are equal if they have the same certificates, whatever objects those come from.
 impl PartialEq for CaSet {
     fn eq(&self, other: &CaSet) -> bool {
         self.certificates().eq(other.certificates())
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bundle_is_good_as_a_whole_or_not_at_all() {
+    fn one_malformed_certificate_invalidates_the_bundle() {
         let good = ca().certificate;
         let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
         assert_eq!(parse("").unwrap_err(), CaError::NoCertificate);
@@ -217,9 +218,9 @@ mod tests {
         assert_eq!(binary, CaError::NotCertificate(PemMistake::Binary));
     }
 
-    /// RFC 5280 §4.2.1.9: a certificate that is no authority must not vouch for others.
+    /// RFC 5280 §4.2.1.9: a certificate that is not a CA must not sign others.
     #[test]
-    fn a_leaf_names_itself_alone() {
+    fn a_leaf_is_pinned_and_is_not_a_trust_anchor() {
         let leaf = CertAndKey::self_signed(&["a.test"]);
         let authority = ca();
         let bundle = Arc::new(parse(&format!("{}{}", leaf.certificate, authority.certificate)).unwrap());

@@ -1,4 +1,4 @@
-//! What a proxy does for a listener beside serving it.
+//! Listener options that come from EnvoyProxy: filter order, metrics and tracing.
 
 mod log_service;
 mod metric_sink;
@@ -12,27 +12,28 @@ pub use tracing::{Sampler, Share, SpanNames, Tag, Tracer, Tracing};
 
 use crate::{AccessLog, ClusterKey, FilterMove};
 
-/// What a proxy does for a listener beside serving it, as far as its engine can. Listeners of one port are tuned alike.
+/// Filter order, metrics and tracing of a listener, as far as its engine supports them. All listeners of a port
+/// have the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Tuning {
-    /// Filters that are moved from their places, one after the other.
+    /// Changes to the default filter order, applied one by one.
     pub filter_order: Vec<FilterMove>,
-    /// What is counted beside what always is.
+    /// Optional metrics.
     pub statistics: Statistics,
-    /// How metrics are told to those who ask, where that is not simply as they are.
+    /// How metrics are exposed to Prometheus. `None` serves them uncompressed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exposition: Option<Exposition>,
     /// Services that metrics are sent to.
     pub metric_sinks: Vec<MetricSink>,
-    /// What is traced.
+    /// Tracing, if enabled.
     pub tracing: Option<Tracing>,
-    /// What a request's identifier has to do with traces.
+    /// How the request ID interacts with tracing.
     pub request_id: RequestIdUse,
 }
 
 impl Tuning {
-    /// Whether it asks for nothing.
+    /// Whether nothing is set.
     #[must_use]
     pub fn is_usual(&self) -> bool {
         *self == Tuning::default()
@@ -46,17 +47,17 @@ impl Tuning {
     }
 }
 
-/// How metrics are told to Prometheus.
+/// How metrics are exposed to Prometheus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Exposition {
-    /// Not at all.
+    /// They are not exposed.
     Hidden,
-    /// Compressed by gzip for those who take it, from so many bytes on.
+    /// Compressed with gzip for clients that accept it, from this many bytes.
     Gzip(u64),
 }
 
-/// What is counted beside what always is.
+/// Optional metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Statistics {
@@ -66,17 +67,17 @@ pub struct Statistics {
     pub endpoints: bool,
     /// Sizes of requests and responses.
     pub sizes: bool,
-    /// Calls of gRPC by service and method.
+    /// gRPC calls by service and method.
     pub calls: bool,
 }
 
-/// What a request's `x-request-id` has to do with traces.
+/// How `x-request-id` interacts with tracing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestIdUse {
-    /// It is changed to say whether the request is traced.
+    /// The sampling decision is packed into the ID.
     pub packs: bool,
-    /// It decides whether the request is traced.
+    /// The ID determines the sampling decision.
     pub samples: bool,
 }
 

@@ -1,25 +1,25 @@
-//! [`UpstreamScope`].
+//! The addresses that backends may have.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
 
-/// Where backends may be.
+/// The addresses that backends may have.
 ///
-/// Whoever writes a file may lead to any address. In a cluster, who may write a `Backend` or an EndpointSlice in a
-/// namespace must not get at what only this machine can reach: its loopback, its sockets, the metadata service of
-/// its cloud (CVE-2021-25740 is of this kind).
+/// Files are trusted and may name any address. In a cluster, a user who can write a `Backend` or an EndpointSlice
+/// must not gain access to what only this machine can reach: its loopback, its Unix sockets, its cloud's metadata
+/// service (as in CVE-2021-25740).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum UpstreamScope {
-    /// Anywhere.
+    /// Any address.
     #[default]
     Anywhere,
-    /// Nowhere on this machine or its link, unless it is allowed.
+    /// No loopback or link-local address, unless it is explicitly allowed.
     Network {
-        /// Networks that are allowed all the same.
+        /// Networks that are explicitly allowed.
         allowed: Arc<[IpNet]>,
-        /// Whether sockets of this machine's file system are allowed.
+        /// Whether Unix sockets are allowed.
         unix: bool,
     },
 }
@@ -28,16 +28,16 @@ pub enum UpstreamScope {
 const METADATA_V6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
 
 impl UpstreamScope {
-    /// Whether a backend may be at an address; for names, each address that they resolve to is asked about.
+    /// Whether a backend may have this address. For DNS names, every resolved address is checked.
     #[must_use]
     pub fn admits(&self, address: IpAddr) -> bool {
         let Self::Network { allowed, .. } = self else { return true };
-        // An IPv4 address written as an IPv6 one is the same place.
+        // An IPv4-mapped IPv6 address is the same host.
         let address = address.to_canonical();
         !is_local(address) || allowed.iter().any(|network| network.contains(&address))
     }
 
-    /// Whether a backend may be a socket of this machine's file system.
+    /// Whether a backend may be a Unix socket.
     #[must_use]
     pub fn admits_unix(&self) -> bool {
         match self {
@@ -47,7 +47,7 @@ impl UpstreamScope {
     }
 }
 
-/// Whether an address means this machine or its link, or no single machine at all.
+/// Whether an address is loopback, link-local, or not that of a single host.
 fn is_local(address: IpAddr) -> bool {
     let link = match address {
         IpAddr::V4(address) => address.is_link_local() || address.is_broadcast() || address.octets()[0] == 0,
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_and_its_link_are_no_backends_of_a_cluster() {
+    fn local_addresses_are_blocked_in_a_cluster() {
         let scope = network(&[], false);
         for outside in ["10.244.0.7", "192.168.1.1", "203.0.113.9", "fd00::7", "2001:db8::1"] {
             assert!(admits(&scope, outside), "{outside}");
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_allowed_is_allowed_alone() {
+    fn only_the_listed_networks_are_allowed() {
         let scope = network(&["127.0.0.0/8"], true);
         assert!(admits(&scope, "127.0.0.1") && admits(&scope, "::ffff:127.0.0.1") && scope.admits_unix());
         assert!(!admits(&scope, "::1") && !admits(&scope, "169.254.169.254"));

@@ -1,4 +1,4 @@
-//! TLS towards backends.
+//! Upstream TLS.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,47 +11,48 @@ use crate::{
     Alpn, CaSet, Certificate, EndpointAddress, HostPattern, Hostname, InheritedTls, Origin, TlsOptions,
 };
 
-/// How TLS is spoken to a backend, and how the backend proves who it is.
+/// How to connect to a backend over TLS, and how to verify it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpstreamTls {
-    /// The object that demands it.
+    /// The object that configures it.
     pub origin: Origin,
-    /// The server name that is sent, and that the certificate must have unless `names` are given.
+    /// The SNI. The certificate must have this name unless `names` is set.
     pub server_name: UpstreamName,
-    /// The names of which the certificate must have one, instead. A common name is never one.
+    /// If not empty, the certificate must have one of these subject alternative names instead. The common name is
+    /// ignored.
     pub names: Vec<SubjectName>,
-    /// Whom the certificate must come from.
+    /// The trusted CAs.
     pub trust: Trust,
-    /// Versions, suites, curves and signature schemes; its `alpn` says nothing here.
+    /// Versions, cipher suites, curves and signature schemes. Its `alpn` is unused.
     pub options: TlsOptions,
     /// Which of the options yield to a Gateway's defaults: engines use [`UpstreamTls::with_defaults`].
     pub inherits: InheritedTls,
     /// The application protocols that are offered, maybe none; `None`: the Gateway's default, else those of the route.
     pub alpn: Option<Vec<Alpn>>,
-    /// The certificate that is shown to those who ask, before any that the Gateway shows.
+    /// The client certificate, which takes precedence over the Gateway's.
     pub identity: Option<Arc<Certificate>>,
 }
 
-/// A server name towards endpoints (RFC 6066 §3).
+/// The SNI sent to endpoints (RFC 6066 §3).
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum UpstreamName {
-    /// The same for all.
+    /// The same name for all endpoints.
     Given(Hostname),
-    /// Each endpoint's own. One without gets none, and cannot prove who it is by a name.
+    /// A name per endpoint. An endpoint without one gets no SNI and cannot be verified by name.
     OfEndpoints(BTreeMap<EndpointAddress, Hostname>),
 }
 
-/// Whom a backend's certificate must come from.
+/// The CAs that a backend's certificate must come from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Trust {
-    /// The authorities that the operating system trusts.
+    /// The operating system's CAs.
     System,
-    /// These.
+    /// These CAs.
     Given(Arc<CaSet>),
-    /// Whomever: certificates are not looked at, nor the names in them. Only where somebody has asked for it.
+    /// Neither the certificate nor its names are verified. Only on explicit request.
     Unchecked,
 }
 
@@ -59,7 +60,7 @@ pub enum Trust {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SubjectName {
-    /// A DNS name. A wildcard is met by itself and by the names under it.
+    /// A DNS name. A wildcard matches itself and the names under it.
     Dns(HostPattern),
     /// A URI, such as a SPIFFE ID, compared byte by byte.
     Uri(Arc<str>),
@@ -79,8 +80,8 @@ impl SubjectName {
     }
 }
 
-/// Whether a certificate's DNS name meets an expected one. A certificate's wildcard is one label, the leftmost
-/// (RFC 9525 §6.3).
+/// Whether a certificate's DNS name matches an expected one. A wildcard in a certificate covers only the leftmost
+/// label (RFC 9525 §6.3).
 fn meets(name: &str, expected: &HostPattern) -> bool {
     let name = HostPattern::parse(name);
     match (&name, expected) {
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn dns_names_are_met_as_certificates_mean_them() {
+    fn certificate_wildcards_cover_one_label() {
         let leaf = certificate(&["a.test", "*.b.test"], &[]);
         for met in ["a.test", "A.Test", "x.b.test", "*.b.test", "*.test"] {
             assert!(dns(met).is_of(&leaf), "{met}");

@@ -1,4 +1,4 @@
-//! A client's connection: what it speaks, told from its first bytes.
+//! Client connections, and protocol detection from their first bytes.
 
 mod http1;
 mod http2;
@@ -29,12 +29,12 @@ use crate::timer::{Timer, within};
 use crate::tls;
 use crate::worker::Worker;
 
-/// The first byte of a TLS record with a handshake (RFC 8446 §5.1); no method begins with it.
+/// The first byte of a TLS handshake record (RFC 8446 §5.1). No HTTP method starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// What an HTTP/2 client says first (RFC 9113 §3.4).
+/// The HTTP/2 client connection preface (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// A connection that speaks HTTP.
+/// An HTTP connection from a client.
 pub(crate) struct Connection {
     pub(crate) worker: Rc<Worker>,
     pub(crate) client: Client,
@@ -42,8 +42,8 @@ pub(crate) struct Connection {
     pub(crate) timer: Timer,
 }
 
-/// What serves a connection once it is known what it speaks. Boxed, so that an idle connection holds the state of its own
-/// protocol, and neither that of others nor that of its beginning.
+/// The future that serves a connection once its protocol is known. Boxed, so that an idle connection holds only the
+/// state of its own protocol, not that of the others or of the handshake.
 type Serving = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Serves a connection to its end.
@@ -84,7 +84,7 @@ impl Connection {
         Ok(Box::pin(http1::serve(self, Stream::Clear(stream), input, true)))
     }
 
-    /// The listener below HTTP that takes the connection's server name; none if it is one for requests.
+    /// The L4 listener that matches the connection's SNI. `None` if an HTTP listener does.
     async fn named(
         &self,
         served: &ServedPort,
@@ -122,7 +122,7 @@ impl Connection {
         let serving = self.serve_tls(stream, established.alpn, input);
         Ok(Box::pin(async move {
             tokio::select! {
-                biased; // the connection looks at once at what has been found out
+                biased; // so that the connection sees a revocation in the same poll
                 () = worker.client_revoked(&admission, &address) => {}
                 () = serving => {}
             }
@@ -136,8 +136,8 @@ impl Connection {
         }
     }
 
-    /// Reads the PROXY header, whose client takes the place of the load balancer. Where proxies are named, nobody
-    /// else is believed: with the header comes the address from which the client is said to be.
+    /// Reads the PROXY header and replaces the load balancer's address with the client's. If trusted proxies are
+    /// configured, only they may send it, because it sets the client's address.
     async fn proxy_header(&mut self, stream: &mut TcpStream, input: &mut InBuf) -> Result<(), Reason> {
         let ProxyOptions { trusted_proxies, .. } = &self.worker.shared.options;
         if !trusted_proxies.is_empty() && !self.client.trusted {
@@ -159,7 +159,7 @@ impl Connection {
         }
     }
 
-    /// Whether the client speaks TLS: by the port's listeners, or by its first byte where they are mixed.
+    /// Whether the client uses TLS: known from the port's listeners, or from the first byte if they are mixed.
     async fn speaks_tls(
         &self,
         served: &ServedPort,
@@ -193,7 +193,7 @@ mod tests {
         size_of::<F>()
     }
 
-    /// A connection costs its task's state as long as it is open; buffers come and go.
+    /// A connection holds its task's state for as long as it is open; buffers are only borrowed.
     #[test]
     fn a_connections_task_is_small() {
         let (task, http1) = (size(serve), size(http1::serve));

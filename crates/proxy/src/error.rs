@@ -1,4 +1,4 @@
-//! What went wrong in an exchange: whose fault it is, where it happened, and whether trying again is safe.
+//! Errors of an exchange: whose fault it is, where it happened, and whether a retry is safe.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ pub(crate) struct ProxyError {
     pub(crate) stage: Stage,
     pub(crate) replay: Replay,
     pub(crate) reason: Reason,
-    /// With which code the endpoint reset its HTTP/2 stream, if it did.
+    /// The error code with which the endpoint reset its HTTP/2 stream, if it did.
     pub(crate) code: Option<h2::Reason>,
 }
 
@@ -44,8 +44,8 @@ pub(crate) enum Replay {
     NothingSent,
     /// The backend said that it did not process it (RFC 9113 §8.7).
     Unprocessed,
-    /// It was sent on a reused connection, which closed without a byte of an answer: a bodiless idempotent request
-    /// may be sent once more (RFC 9112 §9.3.1).
+    /// It was sent on a reused connection, which closed before any response byte. A bodiless idempotent request may
+    /// be sent once more (RFC 9112 §9.3.1).
     ReusedClosed,
     /// It may have been processed.
     Never,
@@ -80,14 +80,14 @@ impl ProxyError {
         }
     }
 
-    /// Whether the client is to blame: it broke the protocol, or ended what it had begun.
+    /// Whether the client is at fault: it violated the protocol, or cancelled its request.
     pub(crate) const fn is_the_clients(&self) -> bool {
         matches!(self.source_of_fault, Source::Downstream)
     }
 
-    /// Whether it tells that the endpoint cannot be spoken to: no connection can be had, or one ends without an answer
-    /// to what was sent on it. What an endpoint says, be it that it will not, is its answer; what took too long says
-    /// nothing of the endpoint, for it may be the work; and an old connection may end at any time.
+    /// Whether it counts against the endpoint's health: connecting failed, or the connection ended without a
+    /// response. Any response, even a refusal, shows that the endpoint is alive. A timeout may just be a slow
+    /// request, and a reused connection may be closed at any time.
     pub(crate) const fn is_the_endpoints(&self) -> bool {
         match self.stage {
             Stage::Connect => matches!(
@@ -108,7 +108,7 @@ impl ProxyError {
         }
     }
 
-    /// The status with which we answer, while nothing of another answer has been sent.
+    /// The status of the error response, if no other response has started.
     pub(crate) const fn status(&self) -> u16 {
         match self.reason {
             Reason::BadRequest | Reason::AmbiguousPath | Reason::ProxyHeader => 400,

@@ -43,68 +43,68 @@ use crate::timer::Timer;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
-/// The client's side of an exchange. HTTP/1 and HTTP/2 differ here and nowhere else.
+/// The client's side of an exchange. The HTTP versions differ here and nowhere else.
 pub(crate) trait Downstream {
-    /// Moves body bytes that have come into the request. Ready when some were moved, or the end was.
+    /// Moves received request body bytes into `into`. Ready when some bytes, or the end, were moved.
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>>;
 
-    /// Ready when the client is known to have gone; called while the endpoint is what the request waits for.
+    /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
     fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
-    /// Whether the client could go without this task being woken: no more of what it sends is taken in. Then
-    /// [`poll_gone`](Downstream::poll_gone) has to be called now and then.
+    /// Whether nothing more is read from the client, so that a disconnect would not wake this task.
+    /// [`poll_disconnected`](Downstream::poll_disconnected) must then be called periodically.
     fn is_deaf(&self) -> bool;
 
-    /// Relays an answer with status 1xx.
+    /// Sends a 1xx response.
     fn interim(&mut self, head: &ResponseHead);
 
-    /// Begins the answer. `body` is how it ends; the version may have to frame it anew. Without `request_ended` the
-    /// client still owes a part of its body.
+    /// Sends the response head. `body` is its framing, which the client's version may have to change.
+    /// `request_ended` is false while part of the request body is outstanding.
     fn begin(&mut self, head: &ResponseHead, body: Framing, request_ended: bool) -> Result<(), ProxyError>;
 
-    /// How many bytes of the answer's body can be taken now; at least 1 when ready.
+    /// How many bytes of the response body can be written now; at least 1 when ready.
     fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>>;
 
-    /// Takes bytes of the answer's body, no more than there is room for.
+    /// Writes response body bytes, at most as many as there is room for.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError>;
 
-    /// Takes the same, and may write it at once instead of copying it.
+    /// The same, but it may write to the socket directly instead of copying.
     fn pass(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         self.data(data)
     }
 
-    /// Takes the same from memory that may be shared.
+    /// The same from a shared buffer.
     fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.data(&data)
     }
 
-    /// Ends the answer.
+    /// Ends the response.
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError>;
 
-    /// Ready when everything is on its way.
+    /// Ready when everything has been handed to the transport.
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>>;
 
-    /// Whether the answer has begun, so that there can be no other.
+    /// Whether the response head was sent, so that no other response is possible.
     fn begun(&self) -> bool;
 
-    /// Grows whenever the client takes or gives something.
+    /// Increases whenever the client sends or receives something.
     fn progress(&self) -> u64;
 }
 
-/// Whether an answer has a body at all (RFC 9110 §6.4.1).
+/// Whether a response can have a body (RFC 9110 §6.4.1).
 pub(crate) fn has_body(method: Method, status: u16) -> bool {
     method != Method::Head && !matches!(status, 100..=199 | 204 | 304)
 }
 
 /// How an exchange ended.
 pub(crate) enum Ended {
-    /// With an answer.
+    /// With a response.
     Answered,
-    /// With a 101: both connections are a tunnel now. The endpoint may have said something already.
+    /// With a 101: both connections now form a tunnel. The buffer holds what the endpoint has already sent.
     Switched(UpstreamStream, InBuf),
 }
 
-/// What an exchange happens in.
+/// The connection and configuration that an exchange runs with.
 pub(crate) struct Surroundings<'a> {
     pub(crate) worker: &'a Rc<Worker>,
     pub(crate) timer: &'a Timer,
@@ -112,8 +112,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) served: Option<&'a Arc<ServedPort>>,
 }
 
-/// Answers a request. On an error an answer of our own has been sent, if none had begun; if one had, the connection
-/// or stream is to be cut.
+/// Handles a request. On an error, an error response has been sent unless a response had already started; in that
+/// case the caller must reset the connection or stream.
 pub(crate) async fn run<D: Downstream>(
     around: &Surroundings<'_>,
     scratch: &mut Scratch,
@@ -137,14 +137,14 @@ pub(crate) async fn run<D: Downstream>(
                     send_local(around, scratch, down, record, filters, local).await.err().unwrap_or(error);
             }
             if !down.begun() {
-                record.status = 0; // that of an answer which did not come to be
+                record.status = 0; // no response was sent after all
             }
             Err(error)
         }
     }
 }
 
-/// An error, and the status to answer with.
+/// An error, and the status to respond with.
 pub(crate) struct Failed {
     error: ProxyError,
     status: u16,

@@ -1,4 +1,4 @@
-//! What an exchange works with, kept by the worker between exchanges so that it allocates nothing.
+//! The buffers of an exchange. The worker pools them, so that an exchange allocates nothing.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,10 +10,10 @@ use crate::buffers::{Buffers, InBuf};
 use crate::exchange::Outgoing;
 use crate::limits::Limits;
 
-/// How many a worker keeps.
+/// The most that a worker keeps in its pool.
 const KEPT: usize = 256;
 
-/// What an exchange works with.
+/// The heads, parsers and buffers of one exchange.
 pub(crate) struct Scratch {
     pub(crate) request: RequestHead,
     pub(crate) outgoing: Outgoing,
@@ -23,7 +23,7 @@ pub(crate) struct Scratch {
     pub(crate) input: InBuf,
 }
 
-/// The free ones of a worker.
+/// A worker's pool of unused ones.
 pub(crate) struct Scratches {
     #[expect(clippy::vec_box, reason = "connections hold one only while they have a request")]
     free: RefCell<Vec<Box<Scratch>>>,
@@ -54,7 +54,7 @@ impl Scratches {
         })
     }
 
-    /// Keeps one whose exchange ended in step; others are simply dropped.
+    /// Returns one to the pool after a clean exchange. Others are simply dropped.
     pub(crate) fn give_back(&self, mut scratch: Box<Scratch>) {
         let mut free = self.free.borrow_mut();
         if free.len() < KEPT {

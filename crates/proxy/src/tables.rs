@@ -1,4 +1,4 @@
-//! A model compiled to what serves it: built off the request path when the configuration changes.
+//! The model compiled for serving. It is built off the request path when the configuration changes.
 
 mod build;
 mod clusters;
@@ -31,7 +31,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Listeners that have all logs of a model among them, in its order.
+    /// Listeners that together cover all access logs of a model, in its order.
     pub(crate) fn samples<'c>(
         &'c self,
         model: &'c Model,
@@ -48,18 +48,18 @@ impl Config {
 #[derive(Default)]
 pub(crate) struct ServedPort {
     pub(crate) table: Arc<PortTable<CompiledRule>>,
-    /// What is to be seen of requests for the listeners' logs, if there are any.
+    /// What to capture from requests for the listeners' access logs, if there are any.
     pub(crate) logs: Option<Arc<PortLogs>>,
     /// Filters that run before route matching.
     pub(crate) listener_filters: ListenerChains,
     pub(crate) tls: TlsPort,
-    /// What is below HTTP.
+    /// The L4 listeners.
     pub(crate) l4: L4Port,
-    /// Where it is a port of UDP, HTTP/3 is spoken.
+    /// If this is a UDP port, it serves HTTP/3.
     pub(crate) quic: bool,
-    /// Some listener speaks HTTP in clear.
+    /// Some listener serves plaintext HTTP.
     pub(crate) clear: bool,
-    /// One listener of each sort.
+    /// One representative listener of each kind.
     samples: Port,
 }
 

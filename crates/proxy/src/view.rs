@@ -1,4 +1,4 @@
-//! A worker's view of the configuration: while nothing changes, one load of a counter per request.
+//! A worker's view of the configuration. While nothing changes, it costs one atomic load per request.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,11 +9,11 @@ use portcullis_model::BindAddress;
 use crate::shared::Shared;
 use crate::tables::{Config, ServedPort, Sinks};
 
-/// What a worker serves. Requests hold their version; nothing else holds an old one.
+/// A worker's current configuration. Only running requests keep an older one alive.
 #[derive(Default)]
 pub(crate) struct View(RefCell<Rc<Version>>);
 
-/// A configuration as one worker knows it.
+/// One generation of the configuration.
 #[derive(Default)]
 pub(crate) struct Version {
     generation: u64,
@@ -30,11 +30,12 @@ impl View {
         Rc::clone(&self.0.borrow())
     }
 
-    /// Takes the new configuration and lets go of the old one. `cargo xtask instructions` counts it by this name.
+    /// Switches to the new configuration and releases the old one. `cargo xtask instructions` counts it by this
+    /// name.
     #[cold]
     #[inline(never)]
     fn renew(&self, shared: &Shared, generation: u64) {
-        // The number is read before: a newer configuration under it is looked for again.
+        // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
         self.0.replace(Rc::new(Version { generation, config: shared.config() }));
     }
 }
@@ -44,7 +45,7 @@ impl Version {
         &self.config.sinks
     }
 
-    /// What is served at an address; none if it is not, or no longer, in the configuration.
+    /// What is served at an address. `None` if it is not, or no longer, configured.
     pub(crate) fn port(&self, address: &BindAddress) -> Option<&Arc<ServedPort>> {
         self.config.ports.get(address)
     }

@@ -1,12 +1,12 @@
-//! Changes of a query's parameters.
+//! Query parameter changes requested by an authorization service.
 
 use portcullis_http1::RequestHead;
 use portcullis_routing::decoded;
 
-/// What becomes of the parameters of a query: first some are set, then some go.
+/// Changes to a query: parameters are set first, then removed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueryChanges {
-    /// In the place of those of their name, or behind the others.
+    /// Each replaces the parameters with its name, or is appended.
     pub(crate) set: Vec<(String, String)>,
     pub(crate) removed: Vec<String>,
 }
@@ -16,7 +16,7 @@ impl QueryChanges {
         self.set.is_empty() && self.removed.is_empty()
     }
 
-    /// A query that is no text is left alone: no rule takes a request with one.
+    /// A query that is not UTF-8 is left alone: no rule matches such a request.
     pub(crate) fn apply(&self, head: &mut RequestHead) {
         if self.is_empty() {
             return;
@@ -49,8 +49,8 @@ fn is_called(part: &str, name: &str) -> bool {
     decoded(raw).eq(decoded(name))
 }
 
-/// A text with an escape for everything that a query cannot have (RFC 3986 §3.4), that would end it or its part, and for
-/// `also`. What is an escape already stays.
+/// Percent-encodes whatever is invalid in a query (RFC 3986 §3.4) or would end it or a parameter, plus the
+/// characters in `also`. Existing escapes are kept.
 fn escaped(text: &str, also: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -81,7 +81,7 @@ mod tests {
         QueryChanges { set, removed }.changed(query)
     }
 
-    /// `OkHttpResponse.query_parameters_to_set` overwrites, `query_parameters_to_remove` has the last word.
+    /// `OkHttpResponse.query_parameters_to_set` overwrites, and `query_parameters_to_remove` is applied last.
     #[test]
     fn parameters_are_overwritten_added_and_removed_by_name() {
         assert_eq!(changed("a=1&b=2&a=3", &[("a", "x")], &[]), "a=x&b=2");
@@ -91,9 +91,9 @@ mod tests {
         assert_eq!(changed("a=1", &[("a", "2")], &["a"]), "");
     }
 
-    /// Nothing that is set becomes another parameter, or the end of the query.
+    /// A value cannot inject another parameter or end the query.
     #[test]
-    fn a_value_stays_a_value() {
+    fn values_are_escaped() {
         assert_eq!(changed("", &[("a", "1&b=2#c d")], &[]), "a=1%26b=2%23c%20d");
         assert_eq!(changed("", &[("a=b&", "\u{e4}%zz%2f")], &[]), "a%3Db%26=%C3%A4%25zz%2f");
     }

@@ -7,23 +7,23 @@ use portcullis_routing::Scheme;
 
 use super::rewrite::rewritten;
 
-/// A redirect of which everything is settled that does not depend on the request.
+/// A redirect with its scheme and port resolved for one listener.
 #[derive(Debug)]
 pub struct CompiledRedirect {
     /// Its status.
     pub status: u16,
     scheme: Arc<str>,
     hostname: Option<Hostname>,
-    /// None where it is left out of Location.
+    /// `None` if it is omitted from Location.
     port: Option<u16>,
     path: Option<PathRewrite>,
 }
 
 impl CompiledRedirect {
-    /// Settles a redirect for a listener at `port`, to which the engine adds `offset`.
+    /// Compiles a redirect for a listener at `port`, to which the engine adds `offset`.
     ///
     /// # Errors
-    /// When the offset leads beyond the last port: no client could follow.
+    /// When the resulting port exceeds 65535.
     pub fn compile(
         redirect: &Redirect,
         scheme: Scheme,
@@ -44,8 +44,8 @@ impl CompiledRedirect {
         })
     }
 
-    /// The Location of a request to this host and canonical path; none where neither request nor redirect names a host:
-    /// a path alone could be read as one.
+    /// The Location for a request with this host and canonical path. `None` if neither the request nor the redirect
+    /// has a host, because the path could then be read as one.
     #[must_use]
     pub fn location(
         &self,
@@ -59,7 +59,7 @@ impl CompiledRedirect {
             return None;
         }
         let path = self.path.as_ref().map_or(path.into(), |change| rewritten(change, path, prefix_len));
-        // What `OPTIONS *` asks about is the URI without a path (RFC 9112 §3.2.4).
+        // The target of `OPTIONS *` is the URI without a path (RFC 9112 §3.2.4).
         let path = if path == "*" { "".into() } else { path };
         let port = self.port.map(|port| format!(":{port}")).unwrap_or_default();
         let mut location = format!("{}://{host}{port}{path}", self.scheme).into_bytes();
@@ -88,7 +88,7 @@ mod tests {
 
     /// HTTPRequestRedirectFilter.port field documentation.
     #[test]
-    fn the_port_is_given_or_the_schemes_or_the_listeners() {
+    fn the_port_defaults_to_that_of_the_scheme_or_the_listener() {
         let explicit = Redirect { port: Some(8443), scheme: Some("https".into()), ..redirect() };
         assert_eq!(location(&explicit, Scheme::Http, 80, 0), "https://a.test:8443/p/q?x=1");
         let by_scheme = Redirect { scheme: Some("https".into()), ..redirect() };
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn an_asterisk_is_no_path_of_a_location() {
+    fn an_asterisk_is_omitted_from_the_location() {
         let location = |redirect: &Redirect| {
             let compiled = CompiledRedirect::compile(redirect, Scheme::Http, 80, 0).unwrap();
             String::from_utf8(compiled.location("a.test", "*", None, Some(0)).unwrap()).unwrap()

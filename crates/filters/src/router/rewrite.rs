@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use portcullis_model::PathRewrite;
 
-/// The path after a change. The prefix of `prefix_len` bytes is the one that the rule's match took; without one
-/// (exact and regular expression matches) a prefix replacement changes nothing.
+/// The rewritten path. `prefix_len` is the length in bytes of the prefix that the rule matched. Without one (exact
+/// and regular expression matches), a prefix replacement changes nothing.
 ///
-/// Source: HTTPPathModifier field documentation. Never yields `//` at the seam, nor an empty path. The `*` of `OPTIONS *`
-/// is below every prefix `/` and has no prefix.
+/// Source: HTTPPathModifier field documentation. Never yields `//` at the join, nor an empty path. The `*` of
+/// `OPTIONS *` matches the prefix `/` but is not rewritten.
 #[must_use]
 pub fn rewritten<'p>(change: &'p PathRewrite, path: &'p str, prefix_len: Option<usize>) -> Cow<'p, str> {
     match change {

@@ -13,24 +13,24 @@ pub struct FormatString {
     parts: Arc<[Part]>,
 }
 
-/// A part of a text.
+/// A part of a format string.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// What is written as it is.
+    /// Literal text.
     Literal(Arc<str>),
-    /// What is put in.
+    /// A substitution.
     Operator {
-        /// What of it.
+        /// The value to substitute.
         operator: Operator,
-        /// Bytes of it that are written at most.
+        /// The maximum length, in bytes.
         length: Option<usize>,
     },
 }
 
-/// Why a text is no format.
+/// Why a format string is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
-    /// A `%` begins nothing.
+    /// A `%` does not start a valid operator.
     #[error(
         "{0:?} is no command operator: it is %NAME%, %NAME(ARGUMENT)% or %NAME(ARGUMENT):LENGTH%, and %% is a percent sign"
     )]
@@ -38,22 +38,22 @@ pub enum FormatError {
     /// There is no such operator.
     #[error("%{0}% is no command operator")]
     Unknown(String),
-    /// The operator says too little.
+    /// A required argument is missing.
     #[error("%{0}% needs an argument in parentheses")]
     Lacking(&'static str),
-    /// The operator says too much.
+    /// The operator takes no argument.
     #[error("%{0}% takes no argument")]
     Excess(&'static str),
-    /// The argument means nothing.
+    /// The argument is invalid.
     #[error("%{0}% cannot take {1:?}")]
     Argument(&'static str, String),
 }
 
 impl FormatString {
-    /// Reads a text.
+    /// Parses a format string.
     ///
     /// # Errors
-    /// When an operator is not known or not complete.
+    /// When an operator is unknown or incomplete.
     pub fn new(text: &str) -> Result<FormatString, FormatError> {
         let mut parts = Vec::new();
         let mut literal = String::new();
@@ -88,14 +88,14 @@ impl FormatString {
         &self.text
     }
 
-    /// What it is made of.
+    /// Its parts, in order.
     #[must_use]
     pub fn parts(&self) -> &[Part] {
         &self.parts
     }
 }
 
-/// What stands between two percent signs.
+/// The text between two percent signs.
 struct Command<'t> {
     name: &'t str,
     argument: Option<&'t str>,
@@ -103,7 +103,7 @@ struct Command<'t> {
 }
 
 impl<'t> Command<'t> {
-    /// Reads a command after its `%`; the rest is what follows it.
+    /// Parses a command after its opening `%`. Also returns the remaining text.
     fn read(text: &'t str) -> Option<(Command<'t>, &'t str)> {
         let end = text.find(|c: char| !(c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_'))?;
         let (name, rest) = text.split_at_checked(end).filter(|(name, _)| !name.is_empty())?;
@@ -111,7 +111,7 @@ impl<'t> Command<'t> {
             let (length, rest) = ended(rest)?;
             return Some((Command { name, argument: None, length }, rest));
         };
-        // An argument may hold percent signs and parentheses: it goes to the first that ends the command.
+        // An argument may contain percent signs and parentheses: it extends to the first `)` that ends the command.
         inner.match_indices(')').find_map(|(at, _)| {
             let (length, rest) = ended(inner.get(at + 1..)?)?;
             Some((Command { name, argument: inner.get(..at), length }, rest))
@@ -160,16 +160,16 @@ mod tests {
         assert_eq!(parts("plain\n"), [Part::Literal("plain\n".into())]);
     }
 
-    /// A time's argument has percent signs of its own.
+    /// The argument of START_TIME contains percent signs.
     #[test]
-    fn arguments_go_to_the_parenthesis_that_ends_the_command() {
+    fn an_argument_extends_to_the_parenthesis_that_ends_the_command() {
         let time = StartTime::new("%Y/%m/%d (%H)").unwrap();
         let wanted = [Part::Operator { operator: Operator::StartTime(time), length: None }];
         assert_eq!(parts("%START_TIME(%Y/%m/%d (%H))%"), wanted);
     }
 
     #[test]
-    fn what_is_no_operator_is_named() {
+    fn errors_name_the_invalid_operator() {
         let error = |text| FormatString::new(text).unwrap_err().to_string();
         assert_eq!(error("%NO_SUCH%"), "%NO_SUCH% is no command operator");
         assert_eq!(error("%REQ%"), "%REQ% needs an argument in parentheses");

@@ -1,4 +1,4 @@
-//! What can be said of a request or connection.
+//! The command operators of access log formats.
 
 use std::sync::Arc;
 
@@ -8,17 +8,17 @@ use super::start_time::StartTime;
 /// A command operator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operator {
-    /// When it began.
+    /// The start time.
     StartTime(StartTime),
-    /// How long it took, in milliseconds.
+    /// The duration, in milliseconds.
     Duration,
-    /// The version of HTTP.
+    /// The HTTP version.
     Protocol,
     /// The status.
     ResponseCode,
-    /// Why the answer is what it is.
+    /// The reason for the response status.
     ResponseCodeDetails,
-    /// The same as Envoy's two letters.
+    /// The same reason as Envoy's short response flags.
     ResponseFlags,
     /// Why a connection ended.
     ConnectionTerminationDetails,
@@ -26,11 +26,11 @@ pub enum Operator {
     UpstreamTransportFailureReason,
     /// Bytes of the request's body.
     BytesReceived,
-    /// Bytes of the answer's body.
+    /// Bytes of the response body.
     BytesSent,
-    /// A field of the request.
+    /// A request header.
     Request(Field),
-    /// A field of the answer.
+    /// A response header.
     Response(Field),
     /// The client's address and port.
     ClientAddress,
@@ -42,24 +42,25 @@ pub enum Operator {
     UpstreamHost,
     /// The backend.
     UpstreamCluster,
-    /// How often an endpoint was tried.
+    /// The number of upstream attempts.
     UpstreamAttempts,
     /// The rule.
     RouteName,
-    /// The name that the client asked for in its TLS handshake.
+    /// The SNI of the client's TLS handshake.
     ServerName,
     /// The name of this machine.
     Hostname,
-    /// One that Envoy alone knows.
+    /// An operator that only Envoy implements.
     EnvoyOnly(&'static str),
 }
 
-/// A field of a head, and the one that stands in for it.
+/// A header, with an optional fallback.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Field {
-    /// Its name in lower case; `:method`, `:path`, `:authority`, `:scheme` and `:status` are what HTTP/2 has by these.
+    /// Its name in lower case, or one of the pseudo-headers `:method`, `:path`, `:authority`, `:scheme` and
+    /// `:status`.
     pub name: Arc<str>,
-    /// The name of another one that is taken if this is absent.
+    /// The header to use if this one is absent.
     pub otherwise: Option<Arc<str>>,
 }
 
@@ -90,7 +91,7 @@ enum Argument {
     Must,
 }
 
-/// The operators that Envoy alone knows, of Envoy 1.40.
+/// The operators that only Envoy implements, as of Envoy 1.40.
 const ENVOY_ONLY: &[(&str, Argument)] = {
     use Argument::{May, Must, No};
     &[
@@ -226,7 +227,7 @@ const ENVOY_ONLY: &[(&str, Argument)] = {
     ]
 };
 
-/// The operators without an argument that every engine knows.
+/// The operators without an argument that both engines implement.
 fn plain(name: &str) -> Option<(&'static str, Operator)> {
     Some(match name {
         "DURATION" => ("DURATION", Operator::Duration),
@@ -266,7 +267,7 @@ impl Operator {
         if let Some((known, operator)) = plain(name) {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
-                // The length of a network's prefix.
+                // The argument is a network prefix length.
                 (Some(_), Operator::ClientIp) => Ok(Operator::EnvoyOnly(known)),
                 (Some(_), _) => Err(FormatError::Excess(known)),
             };
@@ -292,7 +293,7 @@ impl Operator {
         }
     }
 
-    /// Whether it counts something.
+    /// Whether its value is a number.
     #[must_use]
     pub const fn is_number(&self) -> bool {
         use Operator::*;

@@ -1,4 +1,4 @@
-//! Times in a form of one's own.
+//! Custom formats for START_TIME.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,13 +8,13 @@ use jiff::Timestamp;
 /// When a request began, in UTC.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StartTime {
-    /// What is known to be written without a fault; RFC 3339 in milliseconds if it is empty.
+    /// A validated strftime pattern. Empty means RFC 3339 with milliseconds.
     pattern: Arc<str>,
 }
 
 impl StartTime {
-    /// By the conversions of strftime; besides, `%3f`, `%6f`, `%9f` and `%E3S` are fractions of a second. None where a
-    /// conversion is one that only Envoy has.
+    /// Accepts strftime conversions, plus `%3f`, `%6f`, `%9f` and `%E3S` for fractional seconds. `None` if the
+    /// pattern has a conversion that only Envoy implements.
     #[must_use]
     pub fn new(pattern: &str) -> Option<StartTime> {
         let mut own = String::new();
@@ -34,7 +34,7 @@ impl StartTime {
     /// Writes a time.
     ///
     /// # Errors
-    /// When `into` takes no more.
+    /// When writing to `into` fails.
     pub fn write(&self, time: Timestamp, into: &mut impl fmt::Write) -> fmt::Result {
         if self.pattern.is_empty() {
             return write!(into, "{time:.3}");
@@ -43,7 +43,7 @@ impl StartTime {
     }
 }
 
-/// A conversion that follows a `%`, as the library writes it, and what follows it.
+/// Translates the conversion after a `%` to jiff's syntax. Also returns the remaining text.
 fn converted(text: &str) -> Option<(String, &str)> {
     if let Some(rest) = text.strip_prefix("E3S") {
         return Some(("%S.%3f".to_owned(), rest));

@@ -95,17 +95,17 @@ impl FilterOrder {
     }
 }
 
-/// A filter and its new place. A move that names a filter which is not there has no effect.
+/// An entry of `filterOrder`. It has no effect if it names a filter that is not in the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMove {
     /// The filter, by Envoy's name for its kind.
     pub filter: Arc<str>,
-    /// Where it goes.
+    /// Its new position.
     pub place: FilterPlace,
 }
 
-/// A place among filters.
+/// A position in the chain, relative to another filter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FilterPlace {

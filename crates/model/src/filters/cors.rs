@@ -1,4 +1,4 @@
-//! Which other origins browsers may use a route from, and how.
+//! The CORS filter.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,43 +7,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::HeaderName;
 
-/// What browsers are told about requests that pages of other origins make.
+/// Which cross-origin requests browsers may make.
 ///
 /// Source: HTTPCORSFilter field documentation, GEP-1767; the protocol is that of the Fetch standard.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cors {
-    /// The origins.
+    /// The allowed origins.
     pub origins: Origins,
-    /// Whether with cookies, client certificates and the like. Then no header may be `*`.
+    /// Whether credentials, such as cookies and client certificates, are allowed. If so, no response header may be
+    /// `*`.
     pub credentials: bool,
-    /// By which methods, beside GET, HEAD and POST, which always may.
+    /// The allowed methods, in addition to GET, HEAD and POST.
     pub methods: Listed<Arc<str>>,
-    /// With which request headers, beside those that always may be there.
+    /// The allowed request headers, in addition to the CORS-safelisted ones.
     pub request_headers: Listed<HeaderName>,
-    /// Headers of answers that scripts may see.
+    /// The response headers that scripts may read.
     pub exposed_headers: Listed<HeaderName>,
-    /// How long browsers may remember the answer to a preflight request, in seconds.
+    /// How long browsers may cache a preflight response, in seconds.
     pub max_age: u32,
 }
 
-/// What is listed, or everything.
+/// A list, or the wildcard.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Listed<T> {
     /// Everything: `*`.
     All,
-    /// These; perhaps none.
+    /// Only these. May be empty.
     Only(Vec<T>),
 }
 
-/// Which origins may.
+/// The allowed origins.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Origins {
-    /// Every one: `*`.
+    /// All origins: `*`.
     Any,
-    /// Those that one of these patterns takes.
+    /// Those that match one of these patterns.
     Matching(Vec<OriginPattern>),
 }
 
@@ -59,13 +60,13 @@ pub struct OriginPattern {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum OriginHost {
     Any,
-    /// With its leading dot, in lower case; the wildcard stands for one label or more.
+    /// In lower case, with its leading dot. The wildcard matches one or more labels.
     Suffix(Arc<str>),
     Exact(Arc<str>),
 }
 
 impl Cors {
-    /// Whether requests of this origin may, the Origin field being `origin`.
+    /// Whether this value of the Origin header is allowed.
     #[must_use]
     pub fn allows(&self, origin: &[u8]) -> bool {
         match &self.origins {
@@ -79,7 +80,7 @@ impl Cors {
 }
 
 impl OriginPattern {
-    /// The pattern that a text such as `https://*.example.com:8443` is, or nothing if it is none.
+    /// Parses a pattern such as `https://*.example.com:8443`. `None` if it is invalid.
     #[must_use]
     pub fn new(text: &str) -> Option<OriginPattern> {
         let lower = text.to_ascii_lowercase();
@@ -108,7 +109,7 @@ impl OriginPattern {
 }
 
 impl fmt::Display for OriginPattern {
-    /// As it is written, in lower case and with its port.
+    /// In lower case, and always with its port.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, port) = (&self.scheme, self.port);
         match &self.host {
@@ -119,7 +120,7 @@ impl fmt::Display for OriginPattern {
     }
 }
 
-/// Scheme, host and port of an origin; an absent port is the scheme's own.
+/// Scheme, host and port of an origin. The port defaults to the scheme's.
 fn parts(origin: &str) -> Option<(&str, &str, u16)> {
     let (scheme, rest) = origin.split_once("://")?;
     let well_known = match scheme {
@@ -154,7 +155,7 @@ mod tests {
 
     /// HTTPCORSFilter.allowOrigins: a wildcard is a greedy match to the left, over any number of labels.
     #[test]
-    fn a_wildcard_stands_for_labels_to_the_left() {
+    fn a_wildcard_matches_any_labels_to_the_left() {
         for origin in ["https://www.bar.com", "https://a.b.bar.com", "https://A.BAR.com"] {
             assert!(allows("https://*.bar.com", origin), "{origin}");
         }
@@ -169,7 +170,7 @@ mod tests {
 
     /// HTTPCORSFilter.allowOrigins: without a port, 80 is assumed for http and 443 for https.
     #[test]
-    fn an_absent_port_is_the_schemes_own() {
+    fn the_port_defaults_to_that_of_the_scheme() {
         assert!(allows("https://a.test", "https://a.test:443"));
         assert!(allows("http://a.test:80", "http://a.test"));
         assert!(allows("https://a.test:8443", "https://a.test:8443"));
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_looks_like_an_origin_is_none() {
+    fn malformed_origins_never_match() {
         for origin in
             ["https://evil.test/.bar.com", "https://u@x.bar.com", "https://x.bar.com/", "https://", "bar.com"]
         {

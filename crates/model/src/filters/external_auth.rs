@@ -1,4 +1,4 @@
-//! Asking a service whether a request may pass.
+//! The ExternalAuth filter.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, HeaderName, Origin};
 
-/// A service that is asked about every request; without its word none passes.
+/// A service that authorizes every request. No request passes unless the service allows it.
 ///
 /// Source: HTTPExternalAuthFilter, GEP-1494.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -16,29 +16,30 @@ pub struct ExternalAuth {
     pub origin: Origin,
     /// The port that the reference names.
     pub port: Option<u16>,
-    /// Who is asked.
+    /// The authorization service.
     pub cluster: ClusterKey,
-    /// How.
+    /// Its protocol.
     pub protocol: AuthProtocol,
-    /// Headers of the request that the service sees. By HTTP these are beside Host, Content-Length and
-    /// Authorization; by gRPC none listed means all.
+    /// The request headers sent to the service. Over HTTP, Host, Content-Length and Authorization are always added;
+    /// over gRPC, an empty list means all.
     pub request_headers: Vec<HeaderName>,
-    /// How much of a body the service may see, in bytes; a request with a longer one is refused. 0: the service sees
-    /// no body, and any may pass.
+    /// The largest body sent to the service, in bytes; requests with a larger one are rejected. With 0, no body is
+    /// sent and any size passes.
     pub body_limit: u32,
 }
 
-/// How a service is asked.
+/// The protocol of an authorization service.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AuthProtocol {
-    /// By a request much like the client's, whose answer with status 200 lets that pass.
+    /// The check request resembles the client's. Status 200 allows the request.
     Http {
-        /// What is put before the request's path: empty, or a path without a slash at its end.
+        /// Prepended to the request's path: empty, or a path without a trailing slash.
         path_prefix: Arc<str>,
-        /// Headers of the service's answer that the backend sees; none: all but those about the answer itself.
+        /// The headers of the service's response that are copied to the request. Empty means all, except those that
+        /// describe that response itself.
         response_headers: Vec<HeaderName>,
     },
-    /// By `envoy.service.auth.v3.Authorization/Check`.
+    /// `envoy.service.auth.v3.Authorization/Check`.
     Grpc,
 }

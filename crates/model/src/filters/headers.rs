@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{HeaderName, HeaderValue};
 
-/// What happens to headers: `set`, then `add`, then `remove`; a name stands in one of them only.
+/// Header changes, applied as `set`, then `add`, then `remove`. A name appears in at most one of the lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HeaderModifier {
-    /// Replaces every field of the name.
+    /// Replaces all headers with this name.
     pub set: Vec<(HeaderName, HeaderValue)>,
-    /// Appends to the field of the name (`a,b`), or adds one.
+    /// Appends to the header with this name (`a,b`), or adds it.
     pub add: Vec<(HeaderName, HeaderValue)>,
-    /// Removes every field of the name.
+    /// Removes all headers with this name.
     pub remove: Vec<HeaderName>,
 }

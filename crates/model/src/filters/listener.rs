@@ -1,4 +1,4 @@
-//! What is done with every request of a listener before a rule is looked for.
+//! Listener filters, which run before route matching.
 
 use std::slice;
 
@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, ExternalAuth, Failure};
 
-/// Filters that run on every request of a listener, whether or not a rule takes it. Rules are then matched once, on what
-/// these leave of the request.
+/// Filters that run on every request of a listener, even one that matches no rule. Rules are then matched once, on
+/// the modified request.
 ///
 /// Source: `Gateway.spec.listeners.filters.requests`, GEP-5224.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerFilters {
-    /// These services are asked, in this order; the first that refuses ends the request. None: nothing is done.
+    /// ExternalAuth filters, in order. The first denial ends the request. May be empty.
     Ask(Vec<ExternalAuth>),
-    /// Some filter cannot be run, so every request is answered with this: none passes unfiltered.
+    /// A filter cannot run, so every request fails with this error rather than pass unfiltered.
     Fail(Failure),
 }
 
 impl ListenerFilters {
-    /// Whether nothing is done.
+    /// Whether there are no filters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         matches!(self, ListenerFilters::Ask(asked) if asked.is_empty())
     }
 
-    /// The clusters that the filters lead to.
+    /// The clusters that the filters send requests to.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         let asked = match self {
             ListenerFilters::Ask(asked) => asked.iter(),

@@ -1,10 +1,10 @@
-//! Copies of requests.
+//! The RequestMirror filter.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, Origin};
 
-/// A copy of requests goes to this backend too; its answers are dropped.
+/// A backend that receives copies of requests. Its responses are discarded.
 ///
 /// Source: HTTPRequestMirrorFilter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -16,17 +16,17 @@ pub struct Mirror {
     pub port: Option<u16>,
     /// Where the copies go.
     pub cluster: ClusterKey,
-    /// Of how many requests there is a copy.
+    /// The fraction of requests that are mirrored.
     pub share: MirrorShare,
 }
 
-/// A part of all requests, from none to all.
+/// A fraction of requests, from none to all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MirrorShare {
-    /// So many.
+    /// The numerator.
     pub numerator: u32,
-    /// Of so many; never 0.
+    /// The denominator; never 0.
     pub denominator: u32,
 }
 
@@ -34,7 +34,7 @@ impl MirrorShare {
     /// All requests.
     pub const ALL: MirrorShare = MirrorShare { numerator: 1, denominator: 1 };
 
-    /// Whether a request is among them, `random` being any number.
+    /// Whether a request is sampled, given a uniformly distributed `random`.
     #[must_use]
     pub fn takes(self, random: u64) -> bool {
         random % u64::from(self.denominator.max(1)) < u64::from(self.numerator)
@@ -47,7 +47,7 @@ mod tests {
 
     /// HTTPRequestMirrorFilter.fraction: of `denominator` requests `numerator` are mirrored.
     #[test]
-    fn a_share_takes_its_part_of_all_numbers() {
+    fn the_sampled_fraction_is_exact() {
         let taken = |numerator, denominator| {
             (0..1000).filter(|random| MirrorShare { numerator, denominator }.takes(*random)).count()
         };

@@ -1,4 +1,4 @@
-//! RequestRedirect.
+//! The RequestRedirect filter.
 
 use std::sync::Arc;
 
@@ -6,31 +6,31 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Hostname, PathRewrite};
 
-/// A redirect. What is absent is taken from the request, or follows from the listener.
+/// A redirect. Unset parts come from the request or from the listener.
 ///
 /// Source: HTTPRequestRedirectFilter field documentation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Redirect {
-    /// `http` or `https`; absent is the request's own.
+    /// `http` or `https`. Defaults to the request's scheme.
     pub scheme: Option<Arc<str>>,
-    /// Absent is the request's host.
+    /// Defaults to the request's host.
     pub hostname: Option<Hostname>,
-    /// Absent is the scheme's well-known port if `scheme` is set, else the listener's port. A scheme's
-    /// well-known port is left out of `Location`.
+    /// Defaults to the well-known port of `scheme` if that is set, else to the listener's port. A well-known port
+    /// is omitted from `Location`.
     pub port: Option<u16>,
-    /// Absent is the request's path; the query stays in any case.
+    /// Defaults to the request's path. The query is always kept.
     pub path: Option<PathRewrite>,
     /// 301, 302, 303, 307 or 308.
     pub status: u16,
 }
 
-/// Where a redirect leads, but for its host and path.
+/// The scheme and port of a redirect's `Location`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RedirectTarget {
     /// `http` or `https`.
     pub scheme: Arc<str>,
-    /// None where it is the scheme's own, which is left out of `Location`.
+    /// `None` for the scheme's well-known port, which is omitted from `Location`.
     pub port: Option<u16>,
 }
 
@@ -40,14 +40,14 @@ fn well_known(scheme: &str) -> u16 {
 }
 
 impl RedirectTarget {
-    /// The port that the scheme has where none is told.
+    /// The scheme's default port.
     #[must_use]
     pub fn well_known_port(&self) -> u16 {
         well_known(&self.scheme)
     }
 }
 
-/// A redirect leads to a port that the offset pushes beyond the last one: no client could follow.
+/// A redirect's port plus the port offset exceeds 65535.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a redirect's port {port} and the port offset {offset} add up to more than 65535")]
 pub struct RedirectPortTooHigh {
@@ -58,13 +58,13 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// Where it leads from a listener at `port`, which the engine moves by `offset`, and whose requests have the scheme `own`.
+    /// The target for a listener with the scheme `own` on `port`, to which the engine adds `offset`.
     ///
-    /// The offset moves the listener's port, and with a redirect that stays on the host every port: they lead to
-    /// listeners of the same Gateway, which the offset has moved.
+    /// The offset applies to the listener's port, and to any port if the redirect keeps the host: such a redirect
+    /// points to a listener of the same Gateway, which has the offset too.
     ///
     /// # Errors
-    /// When the offset leads beyond the last port.
+    /// When the resulting port exceeds 65535.
     pub fn target(&self, own: &str, port: u16, offset: u16) -> Result<RedirectTarget, RedirectPortTooHigh> {
         let scheme = self.scheme.clone().unwrap_or_else(|| own.into());
         let well_known = well_known(&scheme);

@@ -10,16 +10,16 @@ use crate::{Hostname, ReplacementPath};
 pub struct RewriteUrl {
     /// The Host that the backend sees.
     pub hostname: Option<Hostname>,
-    /// The path that the backend sees; the query stays.
+    /// The path that the backend sees. The query is kept.
     pub path: Option<PathRewrite>,
 }
 
-/// A change of path.
+/// A path replacement.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum PathRewrite {
-    /// The whole path.
+    /// Replaces the whole path.
     Full(ReplacementPath),
-    /// The prefix that the rule's match took. Never yields `//` or an empty path.
+    /// Replaces the prefix that the rule matched. Never yields `//` or an empty path.
     Prefix(ReplacementPath),
 }

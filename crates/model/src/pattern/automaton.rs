@@ -1,7 +1,7 @@
 //! The automaton of one expression: a lazy DFA over a forward NFA.
 //!
-//! Only whether a whole text matches is ever asked. The general engine of `regex-automata` would add a reverse NFA and
-//! the engines for capture groups, which take several times the memory.
+//! Only whole-text matching is needed. The general engine of `regex-automata` would add a reverse NFA and the
+//! engines for capture groups, which take several times the memory.
 
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::pikevm::PikeVM;

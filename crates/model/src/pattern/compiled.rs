@@ -26,7 +26,7 @@ impl Compiled {
         interned().get(text).and_then(Weak::upgrade)
     }
 
-    /// Shares an automaton for as long as somebody holds it.
+    /// Shares an automaton for as long as it is referenced.
     pub(super) fn intern(text: &str, automaton: Automaton) -> Arc<Compiled> {
         let compiled = Arc::new(Compiled { text: text.into(), automaton });
         interned().insert(Arc::clone(&compiled.text), Arc::downgrade(&compiled));

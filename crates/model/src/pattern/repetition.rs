@@ -4,7 +4,7 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, Ast, RepetitionKind, RepetitionRange};
 use regex_syntax::hir::{Class, Hir, HirKind};
 
-/// Bytes of one NFA state: twice its size, for the list of states grows by doubling.
+/// Bytes per NFA state: twice its size, because the list of states grows by doubling.
 const STATE_BYTES: usize = 48;
 
 /// Bytes of one further transition of a state, likewise.

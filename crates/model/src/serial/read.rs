@@ -1,4 +1,4 @@
-//! How the parts of a model are read again from what they were written as, each checked as if it were new.
+//! Deserialization of the model. Every value is validated again.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -14,7 +14,7 @@ use crate::{
     SignatureScheme, Transport, UpstreamProtocol,
 };
 
-/// Reads a kind from a text by a function that gives the value, or an error that says what the text is not.
+/// Deserializes a type from a string, with a function that returns the value or an error message.
 macro_rules! from_text {
     ($($kind:ty: $read:expr;)*) => {$(
         impl<'de> Deserialize<'de> for $kind {
@@ -53,7 +53,7 @@ fn no(what: &str, text: &str) -> String {
     format!("{text:?} is no {what} that is known here")
 }
 
-/// The one that is written so.
+/// The value that is displayed as `text`.
 fn one_of<T: Copy + fmt::Display>(all: &[T], text: &str) -> Option<T> {
     all.iter().copied().find(|one| one.to_string() == text)
 }
@@ -113,7 +113,7 @@ impl<'de> Deserialize<'de> for HeaderValue {
     }
 }
 
-/// An endpoint's address as programs read it.
+/// The machine-readable form of an endpoint's address.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Address<'a> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// A duration by itself.
+/// A duration, serialized as `<n>ms`.
 #[derive(Clone, Copy)]
 struct Milliseconds(Duration);
 
@@ -17,7 +17,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration
     Milliseconds::deserialize(from).map(|Milliseconds(duration)| duration)
 }
 
-/// The same for what may be absent.
+/// The same for an optional duration.
 pub(crate) mod optional {
     use super::*;
 

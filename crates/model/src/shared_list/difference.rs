@@ -1,4 +1,4 @@
-//! Comparing two lists without a look into the nodes that they share.
+//! Comparison of two lists that skips the nodes they share.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -9,15 +9,16 @@ use super::{Items, SharedList};
 /// The allocations that only one of two lists has, each in the order of its list.
 #[derive(Debug)]
 pub struct Difference<T> {
-    /// Those of the earlier one.
+    /// Only in the earlier list.
     pub gone: Vec<Arc<T>>,
-    /// Those of the later one.
+    /// Only in the later list.
     pub new: Vec<Arc<T>>,
 }
 
 impl<T> SharedList<T> {
-    /// What has gone and come since an earlier list; neither may have an allocation twice. Where one was made of the
-    /// other, this costs what the changes have cost; otherwise a comparison of pointers for each item.
+    /// The items removed and added since an earlier list. Neither list may contain an allocation twice. If one was
+    /// derived from the other, the cost is proportional to the changes; otherwise it is one pointer comparison per
+    /// item.
     #[must_use]
     pub fn since(&self, earlier: &SharedList<T>) -> Difference<T> {
         let height = |list: &SharedList<T>| list.root.as_ref().map_or(0, |root| root.height());
@@ -77,7 +78,7 @@ impl<T: PartialEq> PartialEq for SharedList<T> {
 
 impl<T: Eq> Eq for SharedList<T> {}
 
-/// Of nodes that are equally long.
+/// Compares nodes of equal length.
 fn equal<T: PartialEq>((one, other): (&Arc<Node<T>>, &Arc<Node<T>>)) -> bool {
     if Arc::ptr_eq(one, other) {
         return true;

@@ -1,4 +1,4 @@
-//! Lists from and to their items.
+//! Iterating over lists and collecting into them.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::node::{Node, WIDTH};
 pub struct Items<'l, T> {
     root: Option<&'l Node<T>>,
     leaf: std::slice::Iter<'l, Arc<T>>,
-    /// The place of the first item after that leaf.
+    /// The index of the first item after that leaf.
     next: usize,
 }
 

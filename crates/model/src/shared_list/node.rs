@@ -3,7 +3,8 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Items or children of a node at most: wider ones cost more to copy, narrower ones make the tree deeper.
+/// The maximum number of items or children of a node. Wider nodes cost more to copy; narrower ones make the tree
+/// deeper.
 pub(super) const WIDTH: usize = 16;
 
 pub(super) enum Node<T> {
@@ -53,7 +54,7 @@ impl<T> Node<T> {
         }
     }
 
-    /// The items from a place to the end of its leaf.
+    /// The items from an index to the end of its leaf.
     pub(super) fn run_from(&self, index: usize) -> &[Arc<T>] {
         let (at, index) = locate(self.children(), index);
         match self.children().get(at) {
@@ -71,7 +72,7 @@ impl<T> Node<T> {
         child.search(order).map(|index| before + index).map_err(|index| before + index)
     }
 
-    /// Answers with the node's second half if it has become too wide.
+    /// Returns the node's second half if it had to be split.
     pub(super) fn insert(&mut self, index: usize, item: Arc<T>) -> Option<Node<T>> {
         match self {
             Node::Leaf(items) => widen(items, index, item).map(Node::Leaf),
@@ -96,8 +97,8 @@ impl<T> Node<T> {
         }
     }
 
-    /// Removes an item that is there. Nodes go when they are empty and are never joined: at worst each item has a path of
-    /// its own, which is little beside the item.
+    /// Removes an existing item. Empty nodes are removed, but nodes are never merged: at worst each item has its
+    /// own path, which is small compared to the item.
     pub(super) fn remove(&mut self, index: usize) {
         match self {
             Node::Leaf(items) => drop(items.remove(index)),
@@ -113,7 +114,7 @@ impl<T> Node<T> {
     }
 }
 
-/// The child that has a place, and the place within it. The last one has all that are beyond.
+/// The child that contains an index, and the index within it. Indexes out of range belong to the last child.
 fn locate<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
     let last = children.len().saturating_sub(1);
     for (at, child) in children.iter().take(last).enumerate() {
@@ -125,7 +126,7 @@ fn locate<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
     (last, index)
 }
 
-/// Inserts a part; takes the second half away if there are too many.
+/// Inserts a part, and splits off the second half if there are too many.
 fn widen<P>(parts: &mut Vec<P>, at: usize, part: P) -> Option<Vec<P>> {
     parts.reserve_exact(1);
     parts.insert(at.min(parts.len()), part);

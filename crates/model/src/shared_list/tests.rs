@@ -16,7 +16,7 @@ fn only(list: &[Arc<usize>], other: &[Arc<usize>]) -> Vec<Arc<usize>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Runs of edits make trees grow and shrink by levels. The version before stays what it was.
+    /// Runs of edits make the tree grow and shrink by whole levels. Earlier versions are unaffected.
     #[test]
     fn a_list_is_a_vector(
         len in 0..400_usize,
@@ -61,7 +61,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_new_or_another_allocation_has_changed() {
+fn new_entries_and_new_allocations_count_as_changed() {
     let [a, b, c, d] = ["a", "b", "c", "d"].map(Arc::new);
     let old = SharedMap::from_iter([(1, Arc::clone(&a)), (2, b), (4, Arc::clone(&c))]);
     let new = SharedMap::from_iter([(0, Arc::clone(&a)), (1, a), (2, Arc::new("b")), (3, d), (4, c)]);

@@ -1,4 +1,4 @@
-//! What values of TLS settings are called, by those who write them and by engines that take them as text.
+//! The names of TLS settings' values, as users write them and as Envoy expects them.
 
 use super::{Alpn, CipherSuite, Curve, SignatureScheme};
 

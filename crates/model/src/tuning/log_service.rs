@@ -11,36 +11,36 @@ use crate::{ClusterKey, FormatString, HeaderName};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LogService {
-    /// Where it is.
+    /// Its cluster.
     pub cluster: ClusterKey,
-    /// What the log is called.
+    /// The log's name.
     pub name: Arc<str>,
-    /// What it is told.
+    /// Its protocol and content.
     pub kind: LogServiceKind,
 }
 
-/// What a service is told.
+/// The protocol and content of an access log service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum LogServiceKind {
-    /// Everything of a request, by Envoy's own protocol.
+    /// HTTP entries, over Envoy's gRPC access log service (ALS).
     Requests {
-        /// Headers of the request that are told as well.
+        /// Additional request headers to log.
         request_headers: Vec<HeaderName>,
-        /// Headers of the response.
+        /// Additional response headers to log.
         response_headers: Vec<HeaderName>,
-        /// Headers after the body of the response.
+        /// Additional response trailers to log.
         response_trailers: Vec<HeaderName>,
     },
-    /// Everything of a connection, by Envoy's own protocol.
+    /// TCP entries, over Envoy's gRPC access log service.
     Connections,
-    /// What the format says, by OpenTelemetry's protocol.
+    /// Formatted entries, over OTLP.
     OpenTelemetry {
-        /// Headers that are sent along.
+        /// Headers of the export requests.
         headers: Vec<(HeaderName, Arc<str>)>,
-        /// What is said of the proxy.
+        /// Resource attributes.
         resource: BTreeMap<Arc<str>, Arc<str>>,
-        /// The line.
+        /// The body of a log record.
         body: Option<FormatString>,
         /// Its attributes.
         attributes: BTreeMap<Arc<str>, FormatString>,

@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, HeaderName};
 
-/// A service that metrics are sent to, by OpenTelemetry's protocol.
+/// A service that metrics are sent to over OTLP.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricSink {
-    /// Where it is.
+    /// Its cluster.
     pub cluster: ClusterKey,
-    /// Headers that are sent along.
+    /// Headers of the export requests.
     pub headers: Vec<(HeaderName, Arc<str>)>,
-    /// What is said of the proxy.
+    /// Resource attributes.
     pub attributes: BTreeMap<Arc<str>, Arc<str>>,
-    /// Whether counters are told as what came since they were told last.
+    /// Whether counters use delta temporality.
     pub counter_deltas: bool,
-    /// Whether histograms are.
+    /// Whether histograms use delta temporality.
     pub histogram_deltas: bool,
 }

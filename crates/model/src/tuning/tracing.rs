@@ -1,4 +1,4 @@
-//! What is traced, and who is told.
+//! Tracing: sampling, span content and the collector.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,65 +7,65 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterKey, FormatString, HeaderName};
 
-/// Traces of requests.
+/// The tracing configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tracing {
-    /// Who is told.
+    /// The collector's cluster.
     pub collector: ClusterKey,
-    /// In what way.
+    /// The collector's protocol.
     pub tracer: Tracer,
-    /// What the proxy is called.
+    /// The proxy's service name.
     pub service_name: Arc<str>,
-    /// Of the requests that ask for it themselves.
+    /// The sampled fraction of requests for which the client asks for a trace.
     pub client_share: Share,
-    /// Of the requests of which nothing is decided.
+    /// The sampled fraction of requests without a sampling decision.
     pub random_share: Share,
-    /// Of all that would be traced.
+    /// The fraction that is kept of all requests sampled otherwise.
     pub overall_share: Share,
-    /// What spans tell.
+    /// Custom span tags.
     pub tags: BTreeMap<Arc<str>, Tag>,
-    /// What spans are called, if not as the tracer calls them.
+    /// Custom span names.
     pub span_names: Option<SpanNames>,
 }
 
-/// Protocols of traces.
+/// A tracing protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Tracer {
-    /// OpenTelemetry's, by gRPC.
+    /// OTLP over gRPC.
     OpenTelemetry {
-        /// Headers that are sent along.
+        /// Headers of the export requests.
         headers: Vec<(HeaderName, Arc<str>)>,
-        /// What is said of the proxy.
+        /// Resource attributes.
         attributes: BTreeMap<Arc<str>, Arc<str>>,
-        /// Who decides, after the shares, what is traced.
+        /// A sampler that applies after the fractions.
         sampler: Option<Sampler>,
     },
-    /// Zipkin's, in JSON.
+    /// Zipkin, in JSON.
     Zipkin {
-        /// Whether identifiers have 128 bits.
+        /// Whether trace IDs have 128 bits.
         wide_ids: bool,
         /// Whether client and server share a span.
         shares_spans: bool,
     },
-    /// Datadog's.
+    /// Datadog.
     Datadog,
 }
 
-/// Rules of sampling.
+/// An OpenTelemetry sampler.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Sampler {
-    /// All.
+    /// Samples everything.
     AlwaysOn,
-    /// A share, by the trace's identifier.
+    /// Samples a fraction, by trace ID.
     ByTraceId(Share),
-    /// As whoever sent the request says, and else by another rule.
+    /// Follows the parent span's decision, and uses this sampler for root spans.
     ByParent(Box<Sampler>),
 }
 
-/// A share: so many of so many.
+/// A fraction from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Share {
@@ -79,13 +79,13 @@ impl Share {
     /// None.
     pub const NONE: Share = Share { numerator: 0, denominator: 1 };
 
-    /// So many of so many; nothing if that is more than all, or of none.
+    /// `None` if the fraction exceeds 1 or the denominator is 0.
     #[must_use]
     pub fn new(numerator: u32, denominator: u32) -> Option<Share> {
         (denominator > 0 && numerator <= denominator).then_some(Share { numerator, denominator })
     }
 
-    /// Whether a lot, drawn evenly from all numbers, is one of the share.
+    /// Whether a uniformly distributed number falls within the fraction.
     #[must_use]
     pub fn takes(self, lot: u64) -> bool {
         (u128::from(lot) * u128::from(self.denominator)) >> 64 < u128::from(self.numerator)
@@ -98,27 +98,27 @@ impl Share {
     }
 }
 
-/// What a span tells under a name.
+/// The value of a span tag.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Tag {
-    /// A text.
+    /// Literal text.
     Literal(Arc<str>),
-    /// A variable of the environment, or else a text.
+    /// An environment variable, and a default.
     Environment(Arc<str>, Arc<str>),
-    /// A header of the request, or else a text.
+    /// A request header, and a default.
     Header(HeaderName, Arc<str>),
-    /// What an access log would write.
+    /// An access log format string.
     Formatted(FormatString),
 }
 
-/// What spans are called.
+/// Custom span names.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SpanNames {
-    /// Those of requests.
+    /// For requests.
     pub request: FormatString,
-    /// Those of attempts to backends.
+    /// For upstream attempts.
     pub attempt: FormatString,
 }
 
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_at_most_all() {
+    fn a_fraction_is_at_most_one() {
         assert_eq!(Share::new(1, 8).map(Share::percent), Some(12.5));
         assert_eq!(Share::new(0, 100), Some(Share { numerator: 0, denominator: 100 }));
         assert_eq!(Share::new(2, 1), None);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_takes_as_many_lots_as_it_says() {
+    fn the_sampled_range_is_proportional_to_the_fraction() {
         let taken = |share: Share| [0, u64::MAX / 4, u64::MAX / 4 + 1, u64::MAX].map(|lot| share.takes(lot));
         assert_eq!(taken(Share::NONE), [false; 4]);
         assert_eq!(taken(Share::new(1, 4).unwrap()), [true, true, false, false]);

@@ -1,4 +1,4 @@
-//! HTTP/1 from clients: one request after the other, driven in the connection's one task.
+//! Downstream HTTP/1: one request after another, all in the connection's task.
 
 mod downstream;
 mod head;
@@ -22,13 +22,14 @@ use crate::timer::within;
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
-/// What stands for no idle timeout: the connection still has to be woken when the proxy drains.
+/// Used in place of "no idle timeout": the connection still needs a timer, to be woken when the proxy drains.
 pub(super) const LONG: Duration = Duration::from_secs(100 * 24 * 3600);
 
-/// A body that leaves at once, in bytes. Of a larger one a client that says more after all would lose the rest to a reset.
+/// The largest body that is assumed to be sent at once, in bytes. With a larger one, a client that sends more data
+/// after all would lose the rest to a TCP reset.
 const SENT_AT_ONCE: u64 = 2048;
 
-/// Serves a connection to its end. With `or_http2` it may turn out to be one of HTTP/2.
+/// Serves a connection until it ends. With `or_http2`, it may turn out to be HTTP/2.
 pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, or_http2: bool) {
     let mut http1 = Http1::new(&connection, stream, input);
     let mut first = true;
@@ -59,7 +60,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
             return http1.cut();
         }
         if is_last && record.sent <= SENT_AT_ONCE && http1.is_quiet() {
-            return; // it has promised to say no more (RFC 9112 §9.6), so there is nothing to wait for
+            return; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
         if !http1.persists() {
             return linger::close(http1.into_stream(), &connection).await;
@@ -77,7 +78,7 @@ async fn exchange(
     let config = worker.config();
     let served = config.port(address);
     if served.is_none() || client.is_leaving() {
-        http1.close(); // the port is gone, or what let the client in: nothing more will be served here
+        http1.close(); // the port is gone or the client is no longer admitted
     }
     let around = Surroundings { worker, timer, client, served };
     run(&around, scratch, http1, record).await
@@ -87,7 +88,7 @@ fn log(connection: &Connection, record: &Record) {
     record.log(&connection.worker);
 }
 
-/// Answers what is no request, after which the connection cannot be in step.
+/// Responds to an invalid request. The connection cannot be used afterwards.
 async fn refuse(connection: &Connection, http1: &mut Http1, refused: head::Refused) {
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (refused.status, refused.reason);
@@ -100,14 +101,14 @@ async fn refuse(connection: &Connection, http1: &mut Http1, refused: head::Refus
     let begun = http1.begin(&response, Framing::Length(0), false);
     if begun.and_then(|()| http1.end(None)).is_ok() {
         connection.timer.set(connection.worker.shared.options.limits.body_timeout);
-        // A client that has gone needs no answer.
+        // It does not matter if the client has disconnected.
         let _ = within(&connection.timer, poll_fn(|cx| http1.poll_flush(cx))).await;
     }
     record.count(&connection.worker.metrics);
     log(connection, &record);
 }
 
-/// Serves a tunnel to its end; its log line comes then, with what went through it.
+/// Serves a tunnel until it ends, then logs the request with the tunnel's byte counts.
 async fn switch(
     connection: &Connection,
     http1: Http1,
@@ -123,7 +124,7 @@ async fn switch(
     log(connection, &record);
 }
 
-/// A parser of requests by the worker's limits.
+/// A request parser with the worker's limits.
 fn parser(connection: &Connection) -> RequestParser {
     let limits = &connection.worker.shared.options.limits;
     RequestParser::new(HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields })

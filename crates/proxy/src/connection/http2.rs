@@ -1,4 +1,4 @@
-//! HTTP/2 from clients, by the `h2` crate: a task for the connection, and one for each stream.
+//! Downstream HTTP/2 with the `h2` crate: one task per connection and one per stream.
 
 mod batch;
 mod downstream;
@@ -36,7 +36,7 @@ use crate::tunnel;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
-/// Memory of a connection for answers that wait for the client, a stream, in bytes.
+/// The send buffer of each stream, in bytes.
 const SEND_BUFFER: usize = 64 * 1024;
 
 /// What the streams of a connection share.
@@ -48,41 +48,41 @@ struct Shared {
     resets: RefCell<Resets>,
 }
 
-/// Where a connection stands.
+/// The state of a connection.
 struct Running {
     h2: h2::server::Connection<Guard<Prefixed<Batched>>, Bytes>,
     seen: Rc<Seen>,
     shared: Rc<Shared>,
     timer: Timer,
     pulse: Option<Pulse>,
-    /// The client has been told to open no more streams.
+    /// A graceful GOAWAY was sent.
     leaving: bool,
-    /// The client has been told why its connection ends.
+    /// A GOAWAY with an error was sent.
     ending: bool,
-    /// The connection has ended in good order.
+    /// The connection ended gracefully.
     parted: bool,
-    /// What the timer was set for, and since when.
+    /// What the timer was set for, and when.
     waits_as: Option<Waiting>,
     since: Instant,
 }
 
-/// What the timer bounds.
+/// Which timeout is running.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Waiting {
-    /// A head that began then.
+    /// That of a head which started at this time.
     Head(Instant),
-    /// A connection without streams.
+    /// That of a connection without streams.
     Idle,
-    /// The same, once the client has been told to leave.
+    /// The same after a graceful GOAWAY.
     Leaving,
-    /// Nothing: streams have their own.
+    /// None: streams have their own timeouts.
     Streams,
 }
 
-/// Serves a connection to its end. `prefix` is what was read of it.
+/// Serves a connection until it ends. `prefix` is what has already been read from it.
 pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> impl Future<Output = ()> {
     let stream = Batched::new(stream, &connection.worker.buffers);
-    // Apart, so that an idle connection does not hold what only its beginning needs.
+    // Boxed, so that an idle connection does not hold the handshake's state.
     let opening = Box::pin(open(connection, Prefixed::new(prefix, stream.clone())));
     async move {
         let Some(mut running) = opening.await else { return };
@@ -93,7 +93,7 @@ pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> 
     }
 }
 
-/// Exchanges the prefaces; counts why, if nothing comes of that.
+/// Exchanges the prefaces. A failure is counted by its reason.
 async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<Running>> {
     let Connection { worker, client, address, timer } = connection;
     let limits = &worker.shared.options.limits;
@@ -127,15 +127,15 @@ fn builder(limits: &Limits) -> Builder {
     builder
         .enable_connect_protocol()
         .max_concurrent_streams(size(limits.h2_streams))
-        // Twice the limit for heads: what lies between is answered with 431 and counted. What is larger still h2
-        // answers with 431 itself, and no stream, error or counter of its own says so: those go uncounted.
+        // Twice the head limit: heads between the two get a 431 from us and are counted. `h2` responds to larger
+        // ones with 431 itself, without reporting a stream or an error, so those are not counted.
         .max_header_list_size(size(limits.head_bytes.0.saturating_mul(2)))
         .initial_window_size(size(limits.h2_window_bytes.0))
         .initial_connection_window_size(size(limits.h2_connection_window_bytes.0))
         .max_local_error_reset_streams(Some(limits.h2_resets))
         .max_concurrent_reset_streams(limits.h2_resets)
-        // Frames much smaller than their overhead are what streams of small messages consist of; half a window of
-        // them, as `h2` would have it, is less than one such stream has waiting for a slow backend.
+        // Streams of small messages consist of frames much smaller than their overhead. The default of `h2`, half a
+        // window, is less than one such stream can have queued for a slow backend.
         .data_frame_budget(limits.h2_connection_window_bytes.0.saturating_mul(2))
         .max_send_buffer_size(SEND_BUFFER);
     builder
@@ -171,14 +171,14 @@ impl Running {
         self.poll_timeout(cx)
     }
 
-    /// Ready when the client is dead, though it has open streams.
+    /// Ready when the client has open streams but fails the keepalive.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (streams, seen) = (&self.shared.streams, &self.seen);
         let silent = || (streams.get() > 0).then(|| seen.heard().elapsed());
         self.pulse.as_mut().map_or(Poll::Pending, |pulse| pulse.poll(cx, silent))
     }
 
-    /// Ends a connection that only makes work.
+    /// Ends a connection that floods control frames or resets.
     fn bound(&mut self) {
         if self.seen.flooded() {
             self.end(Reason::Http2Protocol);
@@ -194,7 +194,7 @@ impl Running {
         }
     }
 
-    /// Has the client open no more streams; those that are open go on.
+    /// Sends a graceful GOAWAY. Open streams continue.
     fn leave(&mut self) {
         if !std::mem::replace(&mut self.leaving, true) {
             self.h2.graceful_shutdown();
@@ -216,7 +216,8 @@ impl Running {
         }
     }
 
-    /// A connection without streams is told to go, and closed when it does not; one that leaves a head open is ended.
+    /// An idle connection gets a GOAWAY, and is closed if the client ignores it. One with an unfinished head is
+    /// ended.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let waiting = self.waiting();
         let limits = &self.shared.worker.shared.options.limits;
@@ -228,21 +229,21 @@ impl Running {
                 Waiting::Leaving => limits.drain_idle_timeout,
                 Waiting::Streams => Duration::ZERO,
             };
-            // Never cleared: the wheel is where draining finds those that it has to wake.
+            // Never cleared: draining wakes connections through the timer wheel.
             self.timer.set(if timeout.is_zero() { LONG } else { timeout });
         }
         std::task::ready!(self.timer.poll_expired(cx));
         match waiting {
             Waiting::Head(_) if !self.ending => self.end(Reason::ClientTimeout),
             Waiting::Idle => self.leave(),
-            // It may still be reading answers that have ended here.
+            // The client may still be reading responses that are complete on our side.
             Waiting::Leaving
                 if self.seen.heard().elapsed() < limits.drain_idle_timeout
                     && self.since.elapsed() < limits.body_timeout =>
             {
                 self.timer.set(limits.drain_idle_timeout);
             }
-            // It was told why, and does not take even that.
+            // The client does not even react to the GOAWAY.
             Waiting::Head(_) | Waiting::Leaving => return Poll::Ready(()),
             Waiting::Streams => self.timer.set(LONG),
         }

@@ -1,8 +1,8 @@
-//! HTTP/3 from clients: a task for the connection, and one for each request.
+//! Downstream HTTP/3: one task per connection and one per request.
 //!
-//! Read in this order: [`handshake`] (who gets in), [`running`] (the connection to its end), [`stream`] (a request),
-//! [`receive`] (frames as they come), [`section`] (field sections as heads and back, by [`qpack`]), [`downstream`] (the
-//! client's side of an exchange), [`control`] and [`one_way`] (what we and the client say of the connection).
+//! Read in this order: [`handshake`], [`running`] (a connection's life cycle), [`stream`] (a request), [`receive`]
+//! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
+//! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's).
 
 mod control;
 mod downstream;
@@ -47,21 +47,21 @@ struct Shared {
     worker: Rc<Worker>,
     quic: Connection,
     address: BindAddress,
-    /// By the address that the client has now.
+    /// Replaced when the client migrates to another address.
     client: RefCell<Rc<Client>>,
     streams: Cell<usize>,
-    /// Told when a stream has ended.
+    /// Notified when a stream ends.
     changed: Notify,
     resets: RefCell<Resets>,
     load: Rc<Load>,
-    /// How large a section of fields the client takes, as RFC 9114 §4.2.2 counts: any, until it says otherwise.
+    /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
     takes: Cell<u64>,
-    /// The types of streams that a client opens once, as bits.
+    /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
     opened: Cell<u8>,
 }
 
 impl Shared {
-    /// Ends the connection for what the client did.
+    /// Closes the connection for a protocol violation by the client.
     fn fail(&self, code: Code) {
         if self.quic.close_reason().is_none() {
             self.worker.metrics.refused(Reason::Http3Protocol);
@@ -69,14 +69,14 @@ impl Shared {
         }
     }
 
-    /// Whether the client opens its first stream of a type.
+    /// Records that the client opened a stream of this type. False if it is not the first.
     fn opens(&self, of: u64) -> bool {
         let (opened, bit) = (self.opened.get(), 1 << of);
         self.opened.set(opened | bit);
         opened & bit == 0
     }
 
-    /// The client, at the address that it has now.
+    /// The client, with its current address.
     fn client(&self) -> Rc<Client> {
         let (address, mut client) = (self.quic.remote_address(), self.client.borrow_mut());
         if client.address != address {
@@ -86,7 +86,7 @@ impl Shared {
     }
 }
 
-/// Serves a connection to its end. `handshake` is counted while the client's address may not be its own.
+/// Serves a connection until it ends. `handshake` is held while the client's address is not validated.
 pub(crate) async fn serve(
     worker: &Rc<Worker>,
     address: BindAddress,
@@ -120,7 +120,7 @@ async fn run(
     (quic, chosen, admission): Established,
 ) {
     let limits = &worker.shared.options.limits;
-    // A client allows three streams of ours at once (RFC 9114 §6.2); one that allows none is not waited for.
+    // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
     timer.set(limits.head_timeout);
     let control = match within(&timer, quic.open_uni()).await {
         Some(Ok(control)) => control,
@@ -149,14 +149,14 @@ async fn run(
     });
     let control = Control::new(control, limits);
     let mut running = Running::new(Rc::clone(&shared), control, timer, &chosen.tls);
-    drop(chosen.tls); // a connection holds a configuration only while it looks at it
+    drop(chosen.tls); // a connection must not keep an old configuration alive
     tokio::select! {
-        biased; // the connection looks at once at what has been found out
+        biased; // so that the connection sees a revocation in the same poll
         () = revoked(admission.as_deref(), worker, &address) => {}
         () = running.serve() => {}
     }
     shared.quic.close(Code::NoError.into(), b"");
-    // A process that drains may end once this is counted as closed: first the connection's own task tells the client.
+    // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.
     tokio::task::yield_now().await;
 }
 

@@ -1,4 +1,4 @@
-//! Closing without losing what was said last.
+//! Lingering close: closing without losing the last response.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -13,11 +13,11 @@ use crate::stream::Stream;
 use crate::timer::{Timer, within};
 use crate::worker::Worker;
 
-/// How long a client may take to read an answer after which we close, while it still sends.
+/// How long a client that is still sending gets to read the last response.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Says that nothing follows, and lets the client finish: closing a socket with unread bytes resets the connection,
-/// and a reset destroys the answer on its way (RFC 9112 §9.6).
+/// Half-closes, and lets the client finish. Closing a socket with unread bytes sends a reset, which destroys the
+/// response in flight (RFC 9112 §9.6).
 pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     connection.timer.set(LINGER);
     let stream = &mut stream;
@@ -39,8 +39,9 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     within(&connection.timer, drained).await;
 }
 
-/// Waits for a client of HTTP/2 to close. It acknowledges what it reads, so that megabytes which the kernel still has for it
-/// would be lost by closing first. It is waited for while it is heard from, as long as a body would be.
+/// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset
+/// and lose what the kernel still buffers for it, possibly megabytes. The wait lasts while the client is active, up
+/// to the body timeout.
 pub(super) async fn outwait(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
     let limits = &worker.shared.options.limits;
     let (mut waste, since) = (InBuf::new(&worker.buffers), Instant::now());

@@ -1,12 +1,12 @@
-//! Counting streams that ended before their answer did.
+//! Counts streams that ended before their response did.
 
 use std::time::{Duration, Instant};
 
-/// The span over which resets are counted.
+/// The window in which resets are counted.
 const SPAN: Duration = Duration::from_secs(10);
 
-/// Streams that the client reset, or made us reset, lately. A reset costs a client nothing and us a request
-/// (CVE-2023-44487 rapid reset, CVE-2025-8671 MadeYouReset), so their number is bounded.
+/// Streams that the client recently reset, or made us reset. A reset costs the client nothing and us a request
+/// (CVE-2023-44487 rapid reset, CVE-2025-8671 MadeYouReset), so their number is limited.
 pub(super) struct Resets {
     limit: usize,
     since: Instant,
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resets_are_counted_in_a_span() {
+    fn resets_are_counted_per_window() {
         let mut resets = Resets::new(2);
         resets.count();
         resets.count();

@@ -1,4 +1,4 @@
-//! What a failed attempt is followed by: another connection, another attempt, or an error.
+//! Retries: whether a failed attempt leads to a new connection, another attempt, or an error.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use crate::scratch::Scratch;
 use crate::tables::rule::Treatment;
 use crate::upstream::{BalancerInput, Cluster, LocalTarget, Taken, Wish};
 
-/// How often a client is looked for that cannot be heard to go.
+/// How often to check for a disconnect while nothing is read from the client.
 pub(super) const LOOK: Duration = Duration::from_secs(1);
 
 /// The attempts of a request at its backend.
@@ -24,22 +24,22 @@ pub(super) struct Attempts<'r> {
     pub(super) rule: &'r Treatment,
     pub(super) cluster: &'r Cluster,
     pub(super) taken: Taken,
-    /// When all of them have to be over.
+    /// The deadline for all attempts together.
     deadline: Option<Instant>,
     idempotent: bool,
     pub(super) wish: Wish,
-    /// How many followed the first.
+    /// The number of retries so far.
     followed: u32,
-    /// Pooled connections are not to be trusted any more.
+    /// Whether to bypass the connection pool.
     pub(super) fresh: bool,
 }
 
 /// What follows a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// The same once more on another connection, which is no attempt of its own.
+    /// The same attempt on a new connection. It does not count as a retry.
     Reconnect,
-    /// Another attempt, after a pause.
+    /// Another attempt, after the backoff.
     Retry,
 }
 
@@ -75,38 +75,38 @@ impl<'r> Attempts<'r> {
         self.taken.endpoint().cloned().ok_or(none)
     }
 
-    /// When an attempt that begins now has to be over.
+    /// The deadlines of an attempt that starts now.
     pub(super) fn deadlines(&self) -> Deadlines {
         Deadlines::new(self.deadline, self.rule.backend_timeout)
     }
 
-    /// The policy, while it has an attempt left.
+    /// The retry policy, while it has a retry left.
     pub(super) fn policy(&self) -> Option<&'r Retry> {
         self.rule.retry.as_deref().filter(|retry| self.followed < retry.attempts)
     }
 
-    /// What follows a failure; none if that is the last word.
+    /// What follows a failure. `None` if it is final.
     pub(super) fn after(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
         if error.is_the_clients() || self.passed() || !outgoing.can_rewind() {
             return None;
         }
         if self.reconnects(error, outgoing) && !std::mem::replace(&mut self.fresh, true) {
             if error.replay == Replay::Unprocessed {
-                self.taken.next(false); // another endpoint may take what this one does not
+                self.taken.next(false); // another endpoint may accept what this one refused
             }
             return Some(Next::Reconnect);
         }
         let retried = match self.rule.retry {
             Some(_) => self.policy().is_some() && self.may_be_retried(error),
-            // Without a policy a failed connect is followed by one try of another endpoint.
+            // Without a policy, a failed connect is retried once on another endpoint.
             None => self.followed == 0 && self.taken.endpoints() > 1 && error.stage == Stage::Connect,
         };
         retried.then(|| self.follow(error.stage == Stage::Connect))
     }
 
-    /// Whether a failure says only that the connection was an old one, which the endpoint had given up: nothing of
-    /// the request was sent, or the endpoint was leaving, or a bodiless idempotent request saw no byte of an answer.
-    /// A stream that was refused is one of these only where there is no policy that counts it.
+    /// Whether a failure only means that the pooled connection was stale: nothing was sent, or the endpoint had
+    /// sent GOAWAY, or a bodiless idempotent request got no response byte. A refused stream counts only if there is
+    /// no retry policy to handle it.
     fn reconnects(&self, error: &ProxyError, outgoing: &Outgoing) -> bool {
         match error.replay {
             Replay::NothingSent => error.stage != Stage::Connect,
@@ -116,13 +116,13 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// Whether a retry policy holds for a failure, whatever its codes: the backend cannot have processed the request,
-    /// or took too long over one that may be processed twice.
+    /// Whether a retry policy covers a failure, regardless of its codes: the backend cannot have processed the
+    /// request, or an idempotent request timed out.
     fn may_be_retried(&self, error: &ProxyError) -> bool {
         is_unprocessed(error) || (error.reason == Reason::BackendTimeout && self.idempotent)
     }
 
-    /// Counts a further attempt, at an endpoint that was not tried if there is one.
+    /// Counts a retry, and selects an endpoint that has not been tried if there is one.
     pub(super) fn follow(&mut self, unreachable: bool) -> Next {
         self.followed += 1;
         self.taken.next(unreachable);
@@ -133,8 +133,8 @@ impl<'r> Attempts<'r> {
         self.deadline.is_some_and(|at| at <= Instant::now())
     }
 
-    /// Waits before a further attempt, unless the client goes or the request's time ends. Endpoints that have come
-    /// meanwhile are tried too.
+    /// Waits for the backoff, unless the client disconnects or the request times out. Endpoints added meanwhile
+    /// become candidates too.
     pub(super) async fn pause<D: Downstream>(
         &mut self,
         around: &Surroundings<'_>,
@@ -155,7 +155,7 @@ impl<'r> Attempts<'r> {
     }
 }
 
-/// What a request needs of its connection.
+/// What a request requires of its upstream connection.
 fn wish(request: &RequestHead) -> Wish {
     match request.upgrade() {
         None => Wish::Any,

@@ -1,4 +1,4 @@
-//! gRPC calls that the proxy makes of its own accord, by the way that requests take.
+//! gRPC calls that the proxy makes itself, through the same forwarding path as requests.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::tables::rule::{Backend, Treatment};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Calls a backend; fails, with words for a log, unless it says within the time that the call has succeeded.
+/// Makes a unary call. Unless it succeeds within the timeout, the error is a message for the log.
 pub(crate) async fn call(
     worker: &Rc<Worker>,
     backend: &Backend,

@@ -1,10 +1,10 @@
-//! When an exchange has lasted too long, and when a side of it has been silent for too long.
+//! The deadlines and idle timeouts of an exchange.
 
 use std::time::{Duration, Instant};
 
 use crate::reason::Reason;
 
-/// When an attempt has to be over.
+/// The deadlines of an attempt.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadlines {
     request: Option<Instant>,
@@ -16,7 +16,7 @@ impl Deadlines {
         Deadlines { request, attempt: attempt.map(|timeout| Instant::now() + timeout) }
     }
 
-    /// The earlier one, and why an exchange that it ends has failed.
+    /// The earlier deadline, and the reason code for exceeding it.
     pub(super) fn first(&self) -> Option<(Instant, Reason)> {
         let request = self.request.map(|at| (at, Reason::RequestTimeout));
         let attempt = self.attempt.map(|at| (at, Reason::BackendTimeout));
@@ -28,9 +28,9 @@ impl Deadlines {
     }
 }
 
-/// How long one side has kept the exchange waiting without a sign of life.
+/// A timeout that runs while the exchange waits for one side and that side makes no progress.
 pub(super) struct Silence<P> {
-    /// Zero is for ever.
+    /// Zero disables it.
     patience: Duration,
     progress: P,
     until: Option<Instant>,
@@ -41,8 +41,8 @@ impl<P: PartialEq> Silence<P> {
         Silence { patience, progress, until: None }
     }
 
-    /// When the silence will have been too long; none while the side owes nothing. `progress` changes with every
-    /// sign of life.
+    /// When it expires. `None` while the exchange does not wait for this side. Any change of `progress` restarts
+    /// it.
     pub(super) fn until(&mut self, owes: bool, progress: P) -> Option<Instant> {
         if !owes || progress != self.progress {
             (self.until, self.progress) = (None, progress);

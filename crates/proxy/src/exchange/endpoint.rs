@@ -17,18 +17,18 @@ use crate::scratch::Scratch;
 
 /// The endpoint's side of an exchange. HTTP/1 and HTTP/2 differ here and nowhere else.
 pub(super) trait Endpoint {
-    /// What it speaks.
+    /// Its protocol.
     const WIRE: Wire;
 
-    /// Sends what waits of the request. Ready when nothing does; with false when the endpoint takes no more, though
-    /// its answer may still come.
+    /// Sends the pending part of the request. Ready with true when all is sent, and with false when the endpoint
+    /// accepts no more, although it may still respond.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>>;
 
-    /// Reads the next head of the answer, which may be an interim one; gives how its body ends.
+    /// Reads the next response head, which may be an interim one. Returns the framing of its body.
     fn poll_head(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch)
     -> Poll<Result<Framing, ProxyError>>;
 
-    /// Passes on some of the answer's body for which the client has this much room, or its end.
+    /// Moves up to `room` bytes of the response body, or its end, to the sink.
     fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
@@ -37,19 +37,19 @@ pub(super) trait Endpoint {
         sink: &mut S,
     ) -> Poll<Result<Passed, ProxyError>>;
 
-    /// Whether nothing but its end is left of the answer, for which the client needs no room.
+    /// Whether only the end of the response is left, which needs no room at the client.
     fn is_at_end(&self, scratch: &Scratch) -> bool;
 
-    /// Bytes of the answer so far; grows with each sign of life.
+    /// Increases whenever something is received from the endpoint.
     fn received(&self) -> u64;
 
-    /// Ends what is left of a failed exchange.
+    /// Cleans up after a failed exchange.
     fn abandon(self, request_sent: bool);
 }
 
-/// What was passed on of an answer's body.
+/// What was moved of a response body.
 pub(super) enum Passed {
-    /// This many bytes; maybe none, though something was done.
+    /// This many bytes. It may be 0 if only framing was consumed.
     Data(usize),
     /// Its end.
     End,

@@ -1,4 +1,4 @@
-//! Forwarding: to which endpoint, over which connection, and when once more.
+//! Forwarding a request: endpoint selection, connections and the retry loop.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -26,7 +26,7 @@ use crate::tables::rule::{Backend, CompiledTarget};
 use crate::telemetry::Record;
 use crate::upstream::{Cluster, Connected, LocalTarget, Upstream, Wish, authenticates_connection};
 
-/// Sends a request to a backend and relays its answer.
+/// Sends a request to a backend and relays its response.
 pub(super) async fn forward<D: Downstream>(
     around: &Surroundings<'_>,
     scratch: &mut Scratch,
@@ -67,7 +67,7 @@ pub(super) async fn forward<D: Downstream>(
             Ok(None) => attempts.follow(false),
             Err(error) => {
                 let next = attempts.after(&error, &scratch.outgoing);
-                // A pooled connection that turns out to be closed is no failure of the backend.
+                // A stale pooled connection is not a failure of the backend.
                 if next != Some(Next::Reconnect) {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
                     cluster.log_failure(target, error.reason, &around.worker.shared.options);
@@ -88,7 +88,7 @@ pub(super) async fn forward<D: Downstream>(
     }
 }
 
-/// Makes an attempt. None if its answer is one that the rule wants to have tried again.
+/// Makes one attempt. `None` if the retry policy rejects its response.
 async fn attempt<D: Downstream>(
     around: &Surroundings<'_>,
     scratch: &mut Scratch,
@@ -115,7 +115,7 @@ async fn attempt<D: Downstream>(
             around.worker.metrics.upstream_reuses.add(1);
             pooled
         }
-        // Apart, so that the task of a client's connection is no larger for it.
+        // Boxed, so that it does not enlarge the task of every connection.
         None => Box::pin(connect(around, down, &target, attempts, &deadlines)).await?,
     };
     let exchange = Exchange {
@@ -130,7 +130,7 @@ async fn attempt<D: Downstream>(
     ended.inspect_err(|error| exchange.target.target.health.note_failure(error))
 }
 
-/// A connection that is open already: the client's own before one of the pool.
+/// An open connection: the client's pinned one, or else one from the pool.
 fn reuse(around: &Surroundings<'_>, target: &LocalTarget, wish: Wish) -> Option<Connected> {
     match around.client.pinned.take(target.target.id) {
         Some(pinned) => Some(Connected::Http1(pinned)),
@@ -138,11 +138,11 @@ fn reuse(around: &Surroundings<'_>, target: &LocalTarget, wish: Wish) -> Option<
     }
 }
 
-/// What an attempt happens in.
+/// One attempt at one endpoint.
 struct Exchange<'a> {
     around: &'a Surroundings<'a>,
     routers: [Option<&'a RouterStep>; 2],
-    /// What is to be tried again; none if nothing is.
+    /// The retry policy, if a retry is left.
     policy: Option<&'a Retry>,
     cluster: &'a Cluster,
     target: Rc<LocalTarget>,
@@ -150,7 +150,7 @@ struct Exchange<'a> {
 }
 
 impl Exchange<'_> {
-    /// Makes the attempt, in the version that the endpoint speaks; none if it is to be followed by another.
+    /// Runs the attempt in the endpoint's protocol. `None` if it is to be retried.
     async fn run<D: Downstream>(
         &self,
         scratch: &mut Scratch,
@@ -166,7 +166,7 @@ impl Exchange<'_> {
                 let endpoint = Http1::new(upstream, limits);
                 let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;
                 if outcome.again {
-                    return Ok(None); // its connection goes, and with it an answer of any length
+                    return Ok(None); // the connection is dropped, so the response need not be drained
                 }
                 if outcome.switched {
                     let said = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
@@ -178,7 +178,7 @@ impl Exchange<'_> {
             }
             Connected::Http2(place) => {
                 let endpoint = Http2::new(place, Rc::clone(&self.target), limits);
-                // Apart, so that the task of a client's connection is no larger for it.
+                // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) =
                     Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
                 if outcome.again {
@@ -195,8 +195,8 @@ impl Exchange<'_> {
         Ok(Some(Ended::Answered))
     }
 
-    /// Keeps a connection for further requests: of this client alone, once it has carried the client's NTLM or Negotiate
-    /// credentials.
+    /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to
+    /// that client.
     fn release(&self, upstream: Upstream, request: &RequestHead) {
         let Surroundings { worker, client, .. } = self.around;
         if upstream.pinned || authenticates_connection(request) {
@@ -239,11 +239,11 @@ impl Exchange<'_> {
     }
 }
 
-/// How long an endpoint that cannot be connected to must have had, for that to be told of it: the time after which a
-/// lost first packet is sent anew (RFC 6298 §2).
+/// A connect timeout counts against the endpoint only if it had at least this long: the initial retransmission
+/// timeout of TCP (RFC 6298 §2).
 const TELLING: Duration = Duration::from_secs(1);
 
-/// Connects to an endpoint, unless the client goes before that.
+/// Connects to an endpoint, unless the client disconnects first.
 async fn connect<D: Downstream>(
     around: &Surroundings<'_>,
     down: &mut D,
@@ -265,7 +265,7 @@ async fn connect<D: Downstream>(
             return error;
         }
         around.worker.metrics.upstream_connect_failures.add(1);
-        // A rule that leaves no time to connect says nothing of the endpoint.
+        // A rule timeout that leaves no time to connect is not the endpoint's fault.
         if error.reason != Reason::ConnectTimeout || timeout >= TELLING {
             endpoint.target.health.note_failure(&error);
         }

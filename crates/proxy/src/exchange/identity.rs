@@ -1,4 +1,4 @@
-//! Who asks: the fields in which the proxy says so, and in which a client is believed only if it is trusted.
+//! The client's identity, and the forwarding headers that carry it. Only trusted clients may supply them.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -16,18 +16,18 @@ use crate::upstream::PinnedConnections;
 /// The client of a connection.
 pub(crate) struct Client {
     pub(crate) address: SocketAddr,
-    /// Its IP address, as `X-Forwarded-For` has it.
+    /// Its IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,
-    /// What it says of others is believed.
+    /// It is a trusted proxy, whose forwarding headers are kept.
     pub(crate) trusted: bool,
     pub(crate) scheme: Scheme,
-    /// The listener that the server name of its TLS handshake chose.
+    /// The listener that the SNI of its TLS handshake selected.
     pub(crate) tls_listener: Option<Arc<Listener>>,
-    /// The server name of that handshake, where it is logged.
+    /// That SNI, if it is logged.
     pub(crate) server_name: Option<Arc<str>>,
-    /// How it got in, if that listener is guarded.
+    /// The result of client certificate validation, if that listener has any.
     pub(crate) admission: Option<Rc<Admission>>,
-    /// The backend connections that serve it alone.
+    /// The backend connections that are pinned to it.
     pub(crate) pinned: PinnedConnections,
 }
 
@@ -46,7 +46,7 @@ impl Client {
         }
     }
 
-    /// Who stands for the client of what the proxy sends of its own accord.
+    /// A placeholder for requests that the proxy sends itself.
     pub(crate) fn nobody() -> Client {
         Client::new(SocketAddr::from(([0; 4], 0)), false)
     }
@@ -63,7 +63,7 @@ impl Client {
         }
     }
 
-    /// Whether the client would get in no more, so that its connection is to end.
+    /// Whether the client would no longer be admitted, so that its connection must be drained.
     pub(crate) fn is_leaving(&self) -> bool {
         self.admission.as_ref().is_some_and(|admission| admission.is_leaving())
     }
@@ -76,10 +76,10 @@ impl Client {
     }
 }
 
-/// Fields that only a trusted client may set.
+/// Headers that only a trusted client may set.
 const ASSERTIONS: [Known; 3] = [Known::XForwardedClientCert, Known::Forwarded, Known::XForwardedPort];
 
-/// All fields that the proxy sets or checks: none of them may come under a name that backends take for the same.
+/// All headers that the proxy sets or checks. Aliases that backends may treat as the same name are removed.
 const SETTLED: KnownSet = KnownSet::of(&[
     Known::Forwarded,
     Known::XForwardedClientCert,
@@ -90,8 +90,8 @@ const SETTLED: KnownSet = KnownSet::of(&[
     Known::XRequestId,
 ]);
 
-/// Drops what belongs to the client's connection, and sets `X-Forwarded-For`, `-Proto`, `-Host`, `x-request-id` and, for
-/// a client whose certificate was verified, `x-forwarded-client-cert`.
+/// Removes hop-by-hop headers, and sets `X-Forwarded-For`, `-Proto`, `-Host`, `x-request-id` and, for a client with
+/// a verified certificate, `x-forwarded-client-cert`.
 pub(super) fn settle(around: &Surroundings<'_>, head: &mut RequestHead, record: &mut Record) {
     let client = around.client;
     head.strip_hop_by_hop();
@@ -128,7 +128,7 @@ fn replace(head: &mut RequestHead, known: Known, value: &[u8]) {
     }
 }
 
-/// Adds an element to a list that grows with every proxy.
+/// Appends to a list header that grows with every proxy.
 fn append(head: &mut RequestHead, known: Known, element: &[u8]) {
     let mut list: Vec<u8> = Vec::new();
     for value in head.fields.known_values(known) {

@@ -1,4 +1,4 @@
-//! Copies of requests on their way to mirrors: each in a task of its own, which the request never waits for.
+//! Mirrored requests. Each runs in its own task, which the original request never waits for.
 
 mod queue;
 
@@ -52,10 +52,10 @@ pub(super) fn begin(
     }
 }
 
-/// Sends a copy and drops its answer.
+/// Sends a mirrored request and discards its response.
 async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: Rc<Queue>) {
     let timer = worker.timer();
-    // Nothing is asked of the client: what the gateway says of it stands in the head.
+    // The real client is not needed: the forwarding headers are already in the head.
     let client = Client::nobody();
     let around = Surroundings { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
@@ -86,13 +86,13 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
     }
 }
 
-/// What stands for the client of a copy: it has the body, and takes any answer.
+/// The client's side of a mirrored request: it supplies the body and discards the response.
 struct Copy {
     queue: Rc<Queue>,
-    /// How long it waits for the answer.
+    /// How long to wait for the response.
     patience: Duration,
     timer: Timer,
-    /// The body was given away to its end.
+    /// The whole body has been handed over.
     sent: bool,
     begun: bool,
     taken: u64,
@@ -115,7 +115,7 @@ impl Downstream for Copy {
         }
     }
 
-    /// The copy is gone when it was lost, or when its answer takes too long.
+    /// A mirrored request is cancelled when its body was dropped, or when its response takes too long.
     fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         if self.queue.poll_lost(cx).is_ready() {
             return Poll::Ready(gone());

@@ -23,28 +23,28 @@ use crate::error::{ProxyError, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
 
-/// A request on its way to the endpoint: as much of it as has come and has not been taken.
+/// The part of a request that has been received and not yet sent to the endpoint.
 pub(crate) struct Outgoing {
     wire: Wire,
-    /// What waits for an endpoint that speaks HTTP/1: the head, and the body with its framing.
+    /// For an HTTP/1 endpoint: the head, and the body with its framing.
     out: OutBuf,
-    /// What waits for one that speaks HTTP/2: the body.
+    /// For an HTTP/2 endpoint: the body.
     frames: Frames,
-    /// What may have to be sent once more.
+    /// The body so far, for retries.
     kept: Kept,
-    /// Where copies of the body go.
+    /// The mirrors that get copies of the body.
     taps: Vec<Tap>,
     framing: Framing,
     ended: bool,
-    /// The body was taken in before the request goes anywhere.
+    /// The body was buffered before forwarding.
     held: bool,
-    /// What is in `out` is all there ever was.
+    /// `out` still holds the request from its start.
     whole: bool,
     body: u64,
     body_limit: u64,
 }
 
-/// What an endpoint speaks.
+/// An endpoint's protocol.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wire {
     Http1,
@@ -68,7 +68,7 @@ impl Outgoing {
         }
     }
 
-    /// Begins with a head.
+    /// Starts a request.
     pub(crate) fn start(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
         self.clear();
         self.framing = head.framing();
@@ -79,7 +79,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Copies of the body of the next request go here too.
+    /// Adds a mirror for the body of the next request.
     pub(super) fn tap(&mut self, tap: Tap) {
         if let Some((body, trailers)) = self.kept.body().filter(|_| self.held) {
             body.iter().for_each(|data| tap.push(data));
@@ -101,20 +101,20 @@ impl Outgoing {
         (self.framing, self.ended, self.whole, self.body) = (Framing::None, true, true, 0);
     }
 
-    /// Begins with a head whose body, up to this many bytes, is to be taken in before it goes anywhere.
+    /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
     pub(super) fn hold(&mut self, head: &RequestHead, bytes: usize) -> Result<(), ProxyError> {
         self.start(head)?;
         self.kept.keep_up_to(bytes);
-        (self.held, self.wire) = (true, Wire::Http2); // frames share the memory of what is kept
+        (self.held, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
         Ok(())
     }
 
-    /// Whether the request has begun, with its body taken in.
+    /// Whether the request was started with a buffered body.
     pub(super) fn is_held(&self) -> bool {
         self.held
     }
 
-    /// The body that was taken in.
+    /// The buffered body.
     pub(super) fn held(&self) -> Option<Bytes> {
         let (body, _) = self.kept.body().filter(|_| self.held)?;
         Some(match body {
@@ -123,12 +123,12 @@ impl Outgoing {
         })
     }
 
-    /// The body is kept until the answer begins, as far as it may be.
+    /// Keeps the body for a retry until the response starts, within the limits.
     pub(super) fn keep(&mut self) {
         self.kept.keep();
     }
 
-    /// Gets ready for an endpoint, from the request's beginning. False if that is no longer here.
+    /// Rewinds the request for an endpoint. False if its start is no longer available.
     pub(super) fn begin(&mut self, head: &RequestHead, wire: Wire) -> bool {
         if !self.can_rewind() {
             return false;
@@ -144,14 +144,14 @@ impl Outgoing {
             }
             Wire::Http2 => {
                 self.out.release();
-                self.kept.keep(); // an endpoint that refuses a stream has mostly taken the body of it
+                self.kept.keep(); // an endpoint that refuses a stream has usually received its body already
             }
         }
         self.replay();
         true
     }
 
-    /// Puts the body so far in line again.
+    /// Queues the body so far again.
     fn replay(&mut self) {
         let Some((body, trailers)) = self.kept.body() else { return };
         for data in body {
@@ -174,7 +174,7 @@ impl Outgoing {
         self.body
     }
 
-    /// Changes whenever the endpoint takes something: bytes of the body so far, and what of the request waits.
+    /// Changes whenever the endpoint accepts something: the body bytes so far, and the bytes pending.
     pub(crate) fn progress(&self) -> (u64, usize) {
         (self.body, self.out.pending() + self.frames.pending())
     }
@@ -184,20 +184,20 @@ impl Outgoing {
         self.ended
     }
 
-    /// Whether the head has to wait for the body's end: only then it is known that nothing comes of a body that is
-    /// said to be empty (RFC 9113 §8.1.1).
+    /// Whether the head must wait for the end of the body. Only then is it certain that a body declared as empty
+    /// really is (RFC 9113 §8.1.1).
     pub(super) fn is_withheld(&self) -> bool {
         self.framing == Framing::Length(0) && !self.ended
     }
 
-    /// Whether the head waits unwritten, and the body is small enough to share a packet with it.
+    /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
     pub(super) fn awaits_small_body(&self) -> bool {
         let is_small =
             matches!(self.framing, Framing::Length(length) if length <= READ.min(self.kept.room()) as u64);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.untouched()
     }
 
-    /// Whether the body has shown itself to be large, and nobody holds on to its parts.
+    /// Whether the body has turned out to be large, and nothing retains its chunks.
     pub(crate) fn takes_bulk(&self) -> bool {
         self.body >= READ as u64 / 2 && !self.is_shared()
     }
@@ -206,7 +206,7 @@ impl Outgoing {
         self.wire == Wire::Http2 || self.kept.keeps() || !self.taps.is_empty()
     }
 
-    /// Takes bytes of the body; what was there of it before must have been taken by the endpoint.
+    /// Adds body bytes. The endpoint must have accepted the previous ones.
     pub(crate) fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
         if self.is_shared() {
             return self.shared(Bytes::copy_from_slice(data));
@@ -216,7 +216,7 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Takes the same from memory that may be shared.
+    /// The same from a shared buffer.
     pub(crate) fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.count(data.len())?;
         self.kept.push(data.clone());
@@ -272,13 +272,13 @@ impl Outgoing {
         self.framing == Framing::None
     }
 
-    /// Whether everything can be sent once more: nothing of a body has come, or what came was kept.
+    /// Whether the request can be sent again: no body has arrived, or all of it was kept.
     pub(crate) fn can_rewind(&self) -> bool {
         let body_began = self.body > 0 || (self.ended && !self.is_bodiless());
         !body_began || self.kept.keeps()
     }
 
-    /// Whether not a byte has been written to an endpoint that speaks HTTP/1.
+    /// Whether nothing has been written to an HTTP/1 endpoint.
     pub(crate) fn untouched(&self) -> bool {
         self.whole && self.out.is_unwritten()
     }
@@ -288,14 +288,15 @@ impl Outgoing {
         self.kept.forget();
     }
 
-    /// The same if it has a body and an endpoint that speaks HTTP/1 has got something of it: only a policy repeats such a one.
+    /// The same, if it has a body and an HTTP/1 endpoint has received part of it. Only a retry policy repeats such
+    /// a request.
     pub(super) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.kept.keeps() && !self.untouched() {
             self.commit();
         }
     }
 
-    /// Writes what waits, as far as it may go, to an endpoint that speaks HTTP/1; ready when that is on its way.
+    /// Writes pending bytes to an HTTP/1 endpoint. Ready when they are flushed.
     pub(crate) fn poll_write<S: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -308,7 +309,7 @@ impl Outgoing {
         Pin::new(stream).poll_flush(cx)
     }
 
-    /// What waits for an endpoint that speaks HTTP/2.
+    /// The pending data for an HTTP/2 endpoint.
     pub(super) fn frames(&mut self) -> &mut Frames {
         &mut self.frames
     }

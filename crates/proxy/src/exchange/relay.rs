@@ -1,4 +1,4 @@
-//! Relaying a request and its answer at the same time, in one task and without channels.
+//! Relays a request and its response concurrently, in one task and without channels.
 
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
@@ -20,7 +20,7 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
 
-/// The status of a gRPC server that cannot take calls now.
+/// The gRPC status UNAVAILABLE.
 const GRPC_UNAVAILABLE: &[u8] = b"14";
 
 /// An exchange with one endpoint.
@@ -36,26 +36,26 @@ pub(super) struct Relay<'a, D, E> {
     policy: Option<&'a Retry>,
     endpoint: E,
     deadlines: Deadlines,
-    /// The client neither gives nor takes what it owes.
+    /// Runs while the client neither sends nor reads what is due.
     client_silence: Silence<u64>,
-    /// The endpoint neither takes the request nor gives an answer.
+    /// Runs while the endpoint neither reads the request nor responds.
     endpoint_silence: Silence<((u64, usize), u64)>,
     state: State,
-    /// The endpoint takes no more of the request; its answer may still come.
+    /// The endpoint accepts no more of the request. It may still respond.
     send_failed: bool,
     request_sent: bool,
     interim: usize,
-    /// The request is a gRPC call, whose client may be silent for as long as it likes: streams are for that.
+    /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     call: bool,
 }
 
-/// How a successful exchange leaves its endpoint.
+/// The state of the endpoint after a successful exchange.
 pub(super) struct Outcome {
-    /// The answer is one that is not taken for the last word; nothing of it was passed on.
+    /// The response is to be retried. None of it was sent to the client.
     pub(super) again: bool,
     /// The connection is a tunnel now.
     pub(super) switched: bool,
-    /// The endpoint took the whole request.
+    /// The endpoint accepted the whole request.
     pub(super) in_step: bool,
 }
 
@@ -73,11 +73,11 @@ enum State {
 /// What an exchange waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Waiting {
-    /// The client gives or takes something.
+    /// The client to send or read.
     Client,
-    /// The endpoint takes something.
+    /// The endpoint to read.
     Room,
-    /// The endpoint answers.
+    /// The endpoint to respond, or a filter to finish.
     Answer,
 }
 
@@ -123,7 +123,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
     }
 
-    /// The endpoint, and what is true of it after the exchange.
+    /// The endpoint, and its state after the exchange.
     pub(super) fn into_endpoint(self) -> (E, Outcome) {
         let outcome = Outcome {
             again: self.state == State::Again,
@@ -133,7 +133,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         (self.endpoint, outcome)
     }
 
-    /// Ends what is left of a failed exchange.
+    /// Cleans up after a failed exchange.
     pub(super) fn abandon(self) {
         self.endpoint.abandon(self.request_sent);
     }
@@ -149,12 +149,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         self.poll_deadlines(cx, client, sending == Waiting::Room)
     }
 
-    /// Sends what has come of the request.
+    /// Sends the part of the request that has arrived.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<Waiting, ProxyError> {
         if self.scratch.outgoing.awaits_small_body() {
-            // Kept until it is written: the connection may turn out to be closed.
+            // Kept until it is written, because the connection may turn out to be stale.
             self.scratch.outgoing.keep();
-            let _ = self.poll_request_body(cx)?; // the head does not wait for what has not come
+            let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
         while !self.request_sent && !self.send_failed {
             match self.endpoint.poll_send(cx, self.scratch)? {
@@ -183,7 +183,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         moved
     }
 
-    /// While the endpoint is what the request waits for, a client that goes takes its request with it.
+    /// While waiting for the endpoint, a client's disconnect cancels the request.
     fn poll_client(&mut self, cx: &mut Context<'_>, waiting: Waiting) -> Result<Waiting, ProxyError> {
         match self.down.poll_gone(cx) {
             Poll::Ready(gone) => Err(gone),
@@ -191,7 +191,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
     }
 
-    /// Relays what has come of the answer; none at its end.
+    /// Relays the part of the response that has arrived. `None` at its end.
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         loop {
             let waiting = match self.state {
@@ -205,7 +205,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                     Poll::Pending => return Ok(Some(Waiting::Client)),
                 },
             };
-            // What is here already must not wait for what is to come.
+            // Flush what is buffered before waiting for more.
             match waiting {
                 None => {}
                 Some(_) if self.down.poll_flush(cx)?.is_pending() => return Ok(Some(Waiting::Client)),
@@ -214,7 +214,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
     }
 
-    /// Reads the answer's head; whom it waits for, if it cannot.
+    /// Reads a response head. Returns what it waits for, if it is blocked.
     fn poll_head(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         let Poll::Ready(framing) = self.endpoint.poll_head(cx, self.scratch)? else {
             return Ok(Some(Waiting::Answer));
@@ -238,7 +238,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             endpoint.target.health.succeeded();
         }
         if framing == Framing::Tunnel && !self.request_sent {
-            // What is left of the request would be taken for the new protocol (RFC 9110 §7.8).
+            // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
             return Err(protocol(Stage::ReceiveAnswer));
         }
         if framing == Framing::Tunnel
@@ -273,8 +273,8 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(None)
     }
 
-    /// Whether the answer is one after which the rule has the request tried again, and that is possible: of these
-    /// statuses, or a gRPC server's word that it is not available, before any message.
+    /// Whether the response can and should be retried: its status is listed, or it is a trailers-only gRPC
+    /// UNAVAILABLE.
     fn is_wanted_again(&self, policy: &Retry) -> bool {
         let response = &self.scratch.response;
         let unavailable = || response.fields.known_value(Known::GrpcStatus) == Some(GRPC_UNAVAILABLE);
@@ -283,7 +283,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             && !self.deadlines.passed()
     }
 
-    /// Relays some of the answer's body; whom it waits for, if it cannot.
+    /// Relays some of the response body. Returns what it waits for, if it is blocked.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         let room = match self.down.poll_room(cx)? {
             Poll::Ready(room) => room,
@@ -313,8 +313,8 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(received.is_pending().then_some(Waiting::Answer))
     }
 
-    /// Ends the exchange when the rule's time is over, or one side has been silent for too long: the client that
-    /// owes something, or the endpoint that has no room for the request.
+    /// Fails the exchange when a deadline passes, or when one side has been idle for too long: a client that should
+    /// send or read, or an endpoint that does not read the request.
     fn poll_deadlines(
         &mut self,
         cx: &mut Context<'_>,

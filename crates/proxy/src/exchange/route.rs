@@ -1,4 +1,4 @@
-//! Which rule takes a request.
+//! Route matching for a request.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,16 +16,17 @@ use crate::tables::rule::CompiledAction;
 use crate::tables::{CompiledRule, Listener, ServedPort};
 use crate::telemetry::Record;
 
-/// The rule that takes a request.
+/// The rule that matches a request.
 pub(super) struct Routed<'s> {
     pub(super) entry: &'s Arc<Entry<CompiledRule>>,
-    /// How much of the path the rule's prefix took.
+    /// The length in bytes of the matched path prefix.
     pub(super) prefix_len: Option<usize>,
-    /// The rule is that of the request which this one, a CORS preflight request, announces; its filter answers.
+    /// This is a CORS preflight request, and the rule is that of the request it announces. The rule's filter
+    /// replies.
     pub(super) preflight: bool,
 }
 
-/// A request's fields, as matching asks for them.
+/// A request's headers, for route matching.
 struct Headers<'h>(&'h RequestHead);
 
 impl HeaderSource for Headers<'_> {
@@ -34,7 +35,7 @@ impl HeaderSource for Headers<'_> {
     }
 }
 
-/// Finds the rule, and gives the path its canonical form.
+/// Finds the rule, and canonicalizes the request's path.
 pub(super) fn route<'s>(
     around: &Surroundings<'s>,
     head: &mut RequestHead,
@@ -50,7 +51,7 @@ pub(super) fn route<'s>(
     Ok(routed)
 }
 
-/// The listener that takes a request, whose path is given its canonical form.
+/// Finds the listener, and canonicalizes the request's path.
 pub(super) fn enter<'s>(
     around: &Surroundings<'s>,
     head: &mut RequestHead,
@@ -63,7 +64,7 @@ pub(super) fn enter<'s>(
     Ok(listener.listener())
 }
 
-/// What a request asks for in canonical form, and who takes it.
+/// A request's canonical authority and path, and its listener.
 struct Entrance<'s, 'h> {
     authority: Authority<'h>,
     path: Cow<'h, str>,
@@ -133,13 +134,13 @@ fn lookup<'s>(
     Ok((routed, changed(path)))
 }
 
-/// What a CORS preflight request announces. Other requests cost a test of bits.
+/// What a CORS preflight request announces. Other requests cost one bit test.
 fn announced<'h>(head: &RequestHead, headers: &'h Headers<'_>) -> Option<Preflight<'h>> {
     let may_be = head.method() == Method::Options && head.fields.has(Known::AccessControlRequestMethod);
     may_be.then(|| Preflight::of("OPTIONS", headers)).flatten()
 }
 
-/// Whether a rule answers preflight requests: it has the filter, and no fault for which it answers with an error.
+/// Whether a rule replies to preflight requests: it has a CORS filter and does not fail all requests.
 fn answers_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
     let rule = matched.entry().compiled();
     rule.treatment.filters.handles_preflight() && !matches!(rule.action, CompiledAction::Fail(_))
@@ -149,7 +150,7 @@ fn logged(record: &Record) -> bool {
     record.is_logged() || record.explain
 }
 
-/// The listener that takes the host. Over TLS it must be the one that the server name chose.
+/// The listener that matches the host. With TLS it must be the one that SNI selected.
 fn listener<'s>(
     around: &Surroundings<'_>,
     served: &'s ServedPort,
@@ -162,7 +163,7 @@ fn listener<'s>(
             if found.is_some_and(|found| demands_certificate(found.listener()))
                 && around.client.admission.is_none()
             {
-                return Err(misdirected); // the connection is older than the demand
+                return Err(misdirected); // the connection predates the requirement
             }
             found
         }
@@ -171,7 +172,7 @@ fn listener<'s>(
     found.ok_or(ProxyError::configuration(Reason::NoListener))
 }
 
-/// Whether nobody gets in at a listener without a certificate.
+/// Whether a listener requires a valid client certificate.
 fn demands_certificate(listener: &portcullis_model::Listener) -> bool {
     let clients = listener.protocol.tls().and_then(|server| server.clients.as_ref());
     clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly)

@@ -1,27 +1,27 @@
-//! The opening handshake of WebSockets, where we take it with the backend for a client that has none.
+//! The WebSocket opening handshake, which the proxy performs itself when one side uses HTTP/2 or HTTP/3.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use sha1::{Digest, Sha1};
 
-/// What both sides of a handshake know besides its key (RFC 6455 §1.3).
+/// The constant that is hashed with the key (RFC 6455 §1.3).
 const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// The name of the protocol, by which streams of HTTP/2 and 3 become tunnels for it (RFC 8441 §4, RFC 9220 §3).
+/// The `:protocol` of an extended CONNECT for WebSocket (RFC 8441 §4, RFC 9220 §3).
 pub(crate) const WEBSOCKET: &str = "websocket";
 
-/// Begins the handshake in the place of a client of HTTP/2 or 3, whose request has no key (RFC 6455 §4.1).
+/// Adds a key for an HTTP/2 or HTTP/3 client, which sends none (RFC 6455 §4.1).
 pub(crate) fn begin(request: &mut RequestHead, nonce: [u8; 16]) {
     request.fields.set(b"sec-websocket-key", BASE64_STANDARD.encode(nonce).as_bytes());
 }
 
-/// The protocol that a request wants to switch to, if that is WebSocket alone. An endpoint of HTTP/2 does not hear of
-/// other upgrades, as any server may ignore them (RFC 9110 §7.8).
+/// The upgrade protocol of a request, if it is exactly WebSocket. Other upgrades are not passed to HTTP/2
+/// endpoints, since any server may ignore them (RFC 9110 §7.8).
 pub(super) fn wants(request: &RequestHead) -> Option<&'static str> {
     request.upgrade().filter(|upgrade| upgrade.eq_ignore_ascii_case(WEBSOCKET.as_bytes())).map(|_| WEBSOCKET)
 }
 
-/// Answers a request's key in the place of an endpoint of HTTP/2, which saw none.
+/// Adds Sec-WebSocket-Accept for an HTTP/2 endpoint, which never saw the key.
 pub(super) fn settle(request: &RequestHead, response: &mut ResponseHead) {
     response.fields.remove_known(Known::ContentLength); // a tunnel has no length
     if let Some(key) = request.fields.get(b"sec-websocket-key") {
@@ -29,11 +29,11 @@ pub(super) fn settle(request: &RequestHead, response: &mut ResponseHead) {
     }
 }
 
-/// Whether a 101 answers the handshake that it follows (RFC 6455 §4.1).
+/// Whether a 101 completes the request's handshake (RFC 6455 §4.1).
 ///
-/// A client of HTTP/1.1 made the key, and judges the answer to it, which is passed on as it is: we would only judge it
-/// twice, and other protocols than WebSocket know no such answer. A client of HTTP/2 or 3 takes part in no handshake
-/// (RFC 8441 §5.1): the key is ours, and so is the judgement. Without it whatever echoes `Upgrade` would be a tunnel.
+/// An HTTP/1.1 client made the key and verifies the response itself, and other upgrade protocols have no such
+/// check. An HTTP/2 or HTTP/3 client takes no part in the handshake (RFC 8441 §5.1): the key is ours, so we verify.
+/// Otherwise anything that echoes `Upgrade` would get a tunnel.
 pub(super) fn is_answered(request: &RequestHead, response: &ResponseHead) -> bool {
     if matches!(request.version(), Version::Http10 | Version::Http11) {
         return true;
@@ -46,7 +46,7 @@ pub(super) fn is_answered(request: &RequestHead, response: &ResponseHead) -> boo
     }
 }
 
-/// The answer to a key (RFC 6455 §4.2.2).
+/// The Sec-WebSocket-Accept value for a key (RFC 6455 §4.2.2).
 fn accept(key: &[u8]) -> String {
     let mut hash = Sha1::new();
     hash.update(key);
@@ -60,7 +60,7 @@ mod tests {
 
     /// The example of RFC 6455 §1.3.
     #[test]
-    fn a_key_has_its_answer() {
+    fn the_accept_value_matches_the_specification() {
         assert_eq!(accept(b"dGhlIHNhbXBsZSBub25jZQ=="), "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
     }
 }

@@ -1,4 +1,4 @@
-//! Building a [`Config`] from a model, sharing what did not change with the one before.
+//! Builds a [`Config`] from a model, sharing unchanged parts with the previous one.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::upstream::{Cluster, EndpointSets, GatewayTls};
 /// Addresses that serve the same port share its table.
 type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
 
-/// What is kept between configurations.
+/// The state that is kept between configurations.
 pub(crate) struct Builder {
     port_offset: u16,
     workers: usize,
@@ -36,7 +36,8 @@ impl Builder {
         }
     }
 
-    /// The next configuration. Endpoints take effect at once: a new backend has them before a rule leads to it.
+    /// Builds the next configuration. Endpoints take effect at once, so a new backend has them before a rule routes
+    /// to it.
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
         let (mut config, mut tables) = (Config::default(), Tables::default());
@@ -56,7 +57,7 @@ impl Builder {
         Arc::clone(&self.config)
     }
 
-    /// Chooses endpoints for a proxy that stands there, from now on.
+    /// Sets the proxy's locality for endpoint selection.
     pub(crate) fn locate(&mut self, at: Locality) {
         self.clusters.locate(at);
     }
@@ -66,7 +67,7 @@ impl Builder {
         self.clusters.take_settled()
     }
 
-    /// What serves a port, made of what has served its last version.
+    /// Compiles a port, reusing its previous version.
     fn port(
         &self,
         port: &Arc<Port>,
@@ -96,7 +97,7 @@ impl Builder {
         })
     }
 
-    /// Forgets clusters that no rule leads to any more; called once the configuration before is out of use.
+    /// Forgets clusters that no rule uses any more. Call it once the previous configuration is out of use.
     pub(crate) fn sweep(&mut self) {
         self.clusters.sweep();
     }

@@ -1,4 +1,4 @@
-//! The clusters by name: rules hold them, and their endpoints change in place.
+//! The cluster registry. Rules hold the clusters, and their endpoints are updated in place.
 
 use std::cell::RefCell;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -9,28 +9,28 @@ use portcullis_model::{ClusterKey, Endpoints, EndpointsKey, Locality, Model, Ups
 
 use crate::upstream::{Cluster, ClusterTargets, EndpointSet, EndpointSets, GatewayTls, Targets, TlsClient};
 
-/// The clusters that rules lead to: each once for every [`GatewayTls`] that it is used with.
+/// The clusters that rules use, one for each [`GatewayTls`] that a backend is used with.
 pub(crate) struct Clusters {
     by_backend: RefCell<HashMap<EndpointsKey, Vec<Held>, foldhash::fast::RandomState>>,
     targets: RefCell<Targets>,
     sets: Arc<EndpointSets>,
-    /// Where the proxy stands.
+    /// The proxy's locality.
     at: Locality,
-    /// Those that were settled anew, until the workers are told.
+    /// Updated clusters that the workers have not been told about yet.
     settled: Vec<Arc<Cluster>>,
-    /// Backends of which a cluster has gone out of use.
+    /// Backends with a cluster that is no longer used.
     dropped: (Sender<EndpointsKey>, Receiver<EndpointsKey>),
     model: Arc<Model>,
 }
 
-/// A cluster, and what it was set up with.
+/// A cluster and the configuration it was built from.
 struct Held {
     cluster: Weak<Cluster>,
     protocol: UpstreamProtocol,
-    /// What models have said last of it, and of its endpoints.
+    /// Its latest definition and endpoints in the model.
     wanted: Option<Arc<portcullis_model::Cluster>>,
     endpoints: Option<Arc<Endpoints>>,
-    /// Shared with all that lead to the same endpoints.
+    /// Shared by all clusters with the same endpoints.
     set: Arc<EndpointSet>,
     gateway: GatewayTls,
     tls: Option<(Arc<UpstreamTls>, Arc<TlsClient>)>,
@@ -49,7 +49,7 @@ impl Clusters {
         }
     }
 
-    /// Takes over where the proxy stands.
+    /// Sets the proxy's locality.
     pub(super) fn locate(&mut self, at: Locality) {
         if self.at == at {
             return;
@@ -65,7 +65,7 @@ impl Clusters {
         std::mem::take(&mut self.settled).into()
     }
 
-    /// The cluster of this name, as a listener with these TLS settings speaks to it.
+    /// The cluster with this key, for a listener with these TLS settings.
     pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
         let mut by_backend = self.by_backend.borrow_mut();
         let variants = by_backend.entry_ref(&key.endpoints).or_default();
@@ -89,10 +89,10 @@ impl Clusters {
         cluster
     }
 
-    /// Takes over a model. What has changed of clusters and endpoints is in effect at once: a new backend has
-    /// endpoints before a rule leads to it, and one to which TLS is to be spoken is spoken to in no other way.
+    /// Applies a model. Changes to clusters and endpoints take effect at once: a new backend has endpoints before a
+    /// rule routes to it, and one that now requires TLS is never reached in plaintext.
     pub(super) fn update(&mut self, model: &Arc<Model>) {
-        self.sweep(); // what workers have let go of since the last model need not be settled
+        self.sweep(); // clusters that workers have released need no update
         let old = std::mem::replace(&mut self.model, Arc::clone(model));
         let (by_backend, targets) = (self.by_backend.get_mut(), self.targets.get_mut());
         for (key, wanted) in model.clusters.changed_since(&old.clusters).iter().map(Arc::as_ref) {
@@ -111,7 +111,7 @@ impl Clusters {
         }
     }
 
-    /// Forgets the clusters that no rule leads to any more.
+    /// Forgets the clusters that no rule uses any more.
     pub(super) fn sweep(&mut self) {
         let by_backend = self.by_backend.get_mut();
         for backend in self.dropped.1.try_iter() {
@@ -126,19 +126,20 @@ impl Clusters {
 }
 
 impl Held {
-    /// One that has left the model stays as it was for its last requests: new endpoints may speak otherwise.
+    /// A cluster that has left the model stays unchanged for its last requests, because new endpoints may use
+    /// another protocol.
     fn is_in(&self, model: &Model) -> bool {
         self.wanted.as_ref().is_some_and(|wanted| model.clusters.contains_key(&wanted.key))
     }
 
-    /// Gives the cluster its targets, and answers with it, if it is still in use.
+    /// Updates the cluster's targets and returns it, if it is still in use.
     fn settle(&mut self, at: &Locality, targets: &mut Targets) -> Option<Arc<Cluster>> {
         let cluster = self.cluster.upgrade()?;
         cluster.set_targets(self.targets(at, targets).unwrap_or_default());
         Some(cluster)
     }
 
-    /// Nothing if TLS cannot be set up.
+    /// `None` if TLS cannot be set up.
     fn targets(&mut self, at: &Locality, targets: &mut Targets) -> Option<ClusterTargets> {
         let wanted = self.wanted.as_ref()?;
         self.tls = match (&wanted.tls, self.tls.take()) {

@@ -1,4 +1,4 @@
-//! A rule as it is served.
+//! Compiled rules, and weighted backend selection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -14,14 +14,14 @@ use super::filters::Filters;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 
-/// A rule of one listener, with everything settled that does not depend on the request.
+/// A rule compiled for one listener.
 #[derive(Debug)]
 pub(crate) struct CompiledRule {
     pub(crate) treatment: Treatment,
     pub(crate) action: CompiledAction,
 }
 
-/// How requests are sent, and what becomes of their answers.
+/// A rule's filters, timeouts and retry policy.
 #[derive(Debug, Default)]
 pub(crate) struct Treatment {
     pub(crate) filters: Filters,
@@ -37,7 +37,7 @@ pub(crate) enum CompiledAction {
     Fail(Refusal),
 }
 
-/// An error that the configuration demands.
+/// An error response that follows from the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) status: u16,
@@ -57,30 +57,30 @@ pub(crate) enum CompiledTarget {
     Fail(Refusal),
 }
 
-/// The backends of a rule and their shares, exact over time in every worker.
+/// Weighted round robin over a rule's backends, exact over time in every worker.
 ///
-/// Request number n takes the place `n * stride mod total`, and each backend holds as many places as its weight. As
-/// stride and total have no common factor, `total` requests take each place once; as their ratio is near the golden
-/// one, a backend's turns lie evenly among the others'.
+/// Request n takes the slot `n * stride mod total`, and each backend owns as many slots as its weight. Stride and
+/// total are coprime, so `total` requests take each slot once. Their ratio is near the golden ratio, so each
+/// backend's requests are spread evenly.
 #[derive(Debug)]
 pub(crate) struct Shares {
-    /// The only one lies here, and costs no further miss of the cache.
+    /// A single backend is stored inline, which avoids a cache miss.
     backends: SmallVec<[Backend; 1]>,
-    /// None if there is nothing to choose.
+    /// `None` if there is only one backend.
     turns: Option<Box<Turns>>,
 }
 
 #[derive(Debug)]
 struct Turns {
-    /// The end of each backend's places.
+    /// The end of each backend's slots.
     ends: Box<[u64]>,
     total: u64,
     stride: u64,
-    /// Requests so far, of each worker.
+    /// Each worker's request count.
     counts: Box<[Count]>,
 }
 
-/// A worker's counter, on a cache line of its own: others write theirs at the same time.
+/// A worker's counter, on its own cache line to avoid false sharing.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 struct Count(AtomicU32);
@@ -205,7 +205,7 @@ impl Shares {
         Shares { turns: (backends.len() > 1).then(turns), backends: backends.into_iter().collect() }
     }
 
-    /// Whether a backend with a share is this cluster.
+    /// Whether this cluster is a backend with a weight above 0.
     pub(crate) fn leads_to(&self, cluster: &Arc<Cluster>) -> bool {
         self.backends.iter().any(|backend| match &backend.target {
             CompiledTarget::Cluster(own) => Arc::ptr_eq(own, cluster),
@@ -224,7 +224,7 @@ impl Shares {
         })
     }
 
-    /// The backend of this worker's next request; none only if the rule has none.
+    /// The backend for this worker's next request. `None` only if the rule has none.
     pub(crate) fn next(&self, worker: usize) -> Option<&Backend> {
         self.backends.get(self.next_index(worker))
     }
@@ -239,7 +239,7 @@ impl Turns {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
         let following = number + 1;
-        // The cycle ends with the total, or the counter's overflow would repeat some places.
+        // Wrap at the total: an overflow of the counter would repeat some slots.
         let following = if following >= self.total { 0 } else { following };
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
         let place = number * self.stride % self.total.max(1);
@@ -247,7 +247,7 @@ impl Turns {
     }
 }
 
-/// A number without a common factor with `total`, near its golden section.
+/// A number that is coprime to `total` and near its golden section.
 fn stride(total: u64) -> u64 {
     let golden = total * 618 / 1000;
     (golden.max(1)..).find(|stride| gcd(*stride, total) == 1).unwrap_or(1)
@@ -267,7 +267,7 @@ mod tests {
         Shares::new(weights.iter().map(|_| backend()).collect(), weights, 2)
     }
 
-    /// Among thousands of rules none is in the cache when its request comes.
+    /// With thousands of rules, a rule is rarely in the cache when its request arrives.
     #[test]
     fn a_rule_with_its_backend_fits_in_two_cache_lines() {
         assert!(size_of::<CompiledRule>() <= 128, "{} bytes", size_of::<CompiledRule>());
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn turns_lie_evenly() {
+    fn backends_are_interleaved_evenly() {
         let shares = shares(&[9, 1]);
         let turns: Vec<usize> = (0..40).map(|_| shares.next_index(1)).collect();
         for ten in turns.windows(12) {

@@ -1,17 +1,18 @@
-//! A few listeners that stand for the thousands of a port, where it is asked what is spoken there and what is logged.
+//! Representative listeners: a few that stand in for the thousands of a port, to find its protocols and access
+//! logs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_model::{AccessLog, Certificate, Listener, ListenerChange, Port};
 
-/// The protocol, the logs, and the certificate that is shown to those who collect them.
+/// What distinguishes representatives: protocol, access logs, and the client certificate for their collectors.
 fn sort(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certificate>) {
     (listener.protocol.as_str(), &listener.access_logs, listener.client_certificate.as_ref().map(Arc::as_ptr))
 }
 
-/// A port with one listener of each sort, its first one first. All are looked at only where the changes bring a new sort or
-/// take a sample away.
+/// A port with one listener of each kind, starting with its first. All listeners are visited only if the changes
+/// add a kind or remove a representative.
 pub(super) fn samples(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
     followed(before, changes)
@@ -22,7 +23,7 @@ pub(super) fn samples(port: &Port, before: &Port, changes: &[ListenerChange]) ->
         })
 }
 
-/// A collector is shown the certificate of the first listener that logs to it.
+/// A collector gets the client certificate of the first listener that logs to it.
 fn order_matters(samples: &Port) -> bool {
     let logging = samples.listeners.iter().filter(|sample| !sample.access_logs.is_empty());
     logging.map(|sample| sort(sample).2).collect::<BTreeSet<_>>().len() > 1
@@ -54,9 +55,9 @@ mod tests {
         ListenerBuilder::new(gateway, &name.to_string()).port(443).protocol(protocol).build()
     }
 
-    /// From any port of three listeners to any other.
+    /// Covers every transition between ports of three listeners.
     #[test]
-    fn samples_are_listeners_of_the_port_and_of_all_its_sorts() {
+    fn representatives_belong_to_the_port_and_cover_every_kind() {
         let protocols = [ListenerProtocol::Http, ListenerProtocol::Http, ListenerProtocol::Http3(None)];
         let forms = [0, 1, 2].map(|name| protocols.clone().map(|protocol| listener(name, protocol)));
         let port = |code: usize| Port {

@@ -19,10 +19,10 @@ use crate::stream::Stream;
 use crate::tls::Admission;
 use crate::worker::Worker;
 
-/// How much of an answer waits for the client before no more is read from the endpoint, in bytes.
+/// Backpressure: no more is read from the endpoint while this many bytes wait for the client.
 const HIGH_WATER: usize = 64 * 1024;
 
-/// A connection and where its exchange stands.
+/// A connection and the state of its current exchange.
 pub(super) struct Http1 {
     worker: Rc<Worker>,
     admission: Option<Rc<Admission>>,
@@ -32,15 +32,15 @@ pub(super) struct Http1 {
     decoder: BodyDecoder,
     version: Version,
     method: Method,
-    /// The client has said that it sends nothing more; it may still read.
+    /// The client has closed its sending side. It may still read.
     half_closed: bool,
     /// The connection ends with this exchange.
     closes: bool,
-    /// How the answer is framed, once it has begun.
+    /// The response's framing, once its head was sent.
     answer: Option<Framing>,
-    /// The answer's end waits to be written, or has been.
+    /// The end of the response is buffered or written.
     complete: bool,
-    /// The kernel has all of the answer.
+    /// The whole response has been written to the socket.
     ended: bool,
     moved: u64,
 }
@@ -75,7 +75,7 @@ impl Http1 {
         (self.answer, self.complete, self.ended) = (None, false, false);
     }
 
-    /// The connection is to end with this exchange.
+    /// Closes the connection after this exchange.
     pub(super) fn close(&mut self) {
         self.closes = true;
     }
@@ -85,12 +85,12 @@ impl Http1 {
         self.ended && !self.closes
     }
 
-    /// Whether an answer was sent whole.
+    /// Whether the response was sent completely.
     pub(super) fn ended(&self) -> bool {
         self.ended
     }
 
-    /// Whether nothing came after the request, and no TLS has a last word to exchange.
+    /// Whether nothing followed the request, and no TLS close_notify has to be exchanged.
     pub(super) fn is_quiet(&self) -> bool {
         self.input.is_empty() && matches!(self.stream, Stream::Clear(_))
     }
@@ -103,8 +103,8 @@ impl Http1 {
         (self.stream, self.input)
     }
 
-    /// Ends the connection so that the client knows its answer to be cut off, even one that ends with the
-    /// connection.
+    /// Ends the connection so that the client can tell that the response is truncated, even if it is delimited by
+    /// the close.
     pub(super) fn cut(self) {
         if matches!(self.stream, Stream::Clear(_)) {
             self.stream.reset();
@@ -120,7 +120,7 @@ impl Http1 {
         filled
     }
 
-    /// How the answer is framed for this client (RFC 9112 §6.3): HTTP/1.0 knows no chunks.
+    /// The response's framing for this client (RFC 9112 §6.3). HTTP/1.0 has no chunked encoding.
     fn framing_for_client(&self, body: Framing, status: u16) -> Framing {
         match (body, self.version) {
             (Framing::Tunnel, _) => Framing::Tunnel,
@@ -152,7 +152,7 @@ impl Downstream for Http1 {
                     self.input.consume(used);
                     self.input.release();
                     if self.decoder.is_ended() {
-                        into.end(self.decoder.trailers()); // its end leaves with its last bytes
+                        into.end(self.decoder.trailers()); // so that the end is sent with the last bytes
                     }
                     return Poll::Ready(Ok(()));
                 }
@@ -174,7 +174,7 @@ impl Downstream for Http1 {
         }
     }
 
-    /// A client that only ends its side still wants the answer; one that has gone resets the connection.
+    /// A client that half-closes still wants the response. Only a reset means that it is gone.
     fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         while !self.half_closed && self.input.filled().len() < READ {
             match self.poll_fill(cx, READ) {
@@ -201,7 +201,7 @@ impl Downstream for Http1 {
 
     fn begin(&mut self, head: &ResponseHead, body: Framing, request_ended: bool) -> Result<(), ProxyError> {
         let framing = self.framing_for_client(body, head.status());
-        // What is left of a body would be taken for the next request.
+        // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
             || self.admission.as_ref().is_some_and(|admission| admission.is_leaving())
             || framing == Framing::UntilClose
@@ -230,7 +230,7 @@ impl Downstream for Http1 {
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        self.out.forget_written(); // or it would grow with a client that never quite catches up
+        self.out.forget_written(); // or the buffer would grow with a client that never quite catches up
         match self.answer {
             Some(Framing::Chunked) => write_chunk(self.out.tail(), data),
             Some(Framing::Length(_) | Framing::UntilClose) => self.out.tail().extend_from_slice(data),
@@ -253,7 +253,7 @@ impl Downstream for Http1 {
         let written = self.out.poll_write(cx, &mut self.stream);
         self.moved += (before - self.out.pending()) as u64;
         std::task::ready!(written).map_err(|_| gone(Stage::RelayAnswer))?;
-        // Also when nothing waited here: TLS may hold the last records for which the socket had no room.
+        // Even if the buffer was empty: TLS may still hold records for which the socket had no room.
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
         std::task::ready!(flushed).map_err(|_| gone(Stage::RelayAnswer))?;
         self.out.release();

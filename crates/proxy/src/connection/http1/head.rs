@@ -11,19 +11,19 @@ use crate::connection::{Connection, PREFACE};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 
-/// What came next on a connection.
+/// What arrived next on a connection.
 pub(super) enum Next {
     /// A request; its head is in the scratch.
     Request(Box<Scratch>),
-    /// The preface of HTTP/2, as far as it was read.
+    /// The HTTP/2 preface, and whatever was read with it.
     Http2(Vec<u8>),
-    /// Something else, or a request that came too slowly.
+    /// An invalid request, or one that arrived too slowly.
     Refused(Refused),
-    /// Nothing.
+    /// The connection was closed or timed out while idle.
     End,
 }
 
-/// What is answered to something that is no request.
+/// The response to an invalid request.
 pub(super) struct Refused {
     pub(super) status: u16,
     pub(super) reason: Reason,
@@ -36,15 +36,15 @@ impl From<HeadError> for Refused {
     }
 }
 
-/// What is being read.
+/// The state of reading a head.
 struct Reading<'a> {
     connection: &'a Connection,
     parser: RequestParser,
-    /// Some of the head is here, so its time runs.
+    /// Part of the head has arrived, so the head timeout is running.
     begun: bool,
     or_http2: bool,
     noticed_drain: bool,
-    /// Taken when something comes: an idle connection holds none.
+    /// Taken when data arrives, so that an idle connection holds none.
     scratch: Option<Box<Scratch>>,
 }
 
@@ -58,7 +58,7 @@ pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool
     let mut reading = Reading {
         connection,
         parser: parser(connection),
-        begun: first, // the time of the first head runs from accepting
+        begun: first, // the first head's timeout starts at accept
         or_http2,
         noticed_drain: false,
         scratch: None,
@@ -81,7 +81,7 @@ impl Reading<'_> {
             }
             match http1.poll_fill(cx, limits.head_bytes.0) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
-                // A head that was cut off. Its client may still be there to hear it.
+                // A truncated head. The client may have only half-closed, so it gets a response.
                 Poll::Ready(Ok(_)) if !http1.input.is_empty() => {
                     return Poll::Ready(Next::Refused(Refused { status: 400, reason: Reason::BadRequest }));
                 }

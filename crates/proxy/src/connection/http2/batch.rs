@@ -1,7 +1,7 @@
-//! One write for all the frames of a turn.
+//! Write batching: one write for all frames of one poll of the connection.
 //!
-//! `h2` flushes after every DATA frame but the smallest: a system call, a TLS record and a packet for each answer, though
-//! a turn of a busy connection has dozens.
+//! `h2` flushes after all but the smallest DATA frames. That is a system call, a TLS record and a packet per
+//! response, although one poll of a busy connection produces dozens.
 
 use std::cell::RefCell;
 use std::io;
@@ -14,10 +14,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::buffers::{Buffers, OutBuf, READ};
 use crate::stream::Stream;
 
-/// What is gathered at most before it is written, in bytes; one frame may come on top.
+/// The most bytes that are buffered before a write. One more frame may come on top.
 const GATHERED: usize = 2 * READ;
 
-/// A client's connection, shared by `h2` and by the task that says when a turn begins and ends.
+/// A client's connection, shared by `h2` and by the task that delimits the batches.
 #[derive(Clone)]
 pub(super) struct Batched(Rc<RefCell<Batch>>);
 
@@ -32,7 +32,8 @@ impl Batched {
         Batched(Rc::new(RefCell::new(Batch { stream, out: OutBuf::new(buffers), in_turn: false })))
     }
 
-    /// Takes a turn, and sends what was written in it. Ready when the turn is, or the connection has broken.
+    /// Polls once, then sends what was written meanwhile. Ready when that poll is, or when the connection is
+    /// broken.
     pub(super) fn turn(
         &self,
         cx: &mut Context<'_>,

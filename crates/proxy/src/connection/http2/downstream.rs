@@ -15,18 +15,18 @@ use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::http2::{self, Tunneled};
 use crate::reason::Reason;
 
-/// A stream and where its exchange stands.
+/// A stream and the state of its exchange.
 pub(super) struct Http2 {
     respond: SendResponse<Bytes>,
     body: RecvStream,
-    /// The body of the answer, once it has begun; none if it has no body.
+    /// The response body, once the head was sent. `None` if there is no body.
     answer: Option<SendStream<Bytes>>,
     begun: bool,
     ended: bool,
-    /// The last bytes, kept back so that the end may travel with them.
+    /// The latest bytes, held back so that END_STREAM can be sent with them.
     last: Option<Bytes>,
     method: Method,
-    /// It is to become a tunnel (RFC 8441).
+    /// The request is an extended CONNECT (RFC 8441).
     connect: bool,
     moved: u64,
 }
@@ -55,7 +55,7 @@ impl Http2 {
         Some(Tunneled::new(self.body, self.answer?, Bytes::new()))
     }
 
-    /// RFC 8441 §5: a tunnel begins with 200, and says nothing of the upgrade that HTTP/1.1 knows.
+    /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
         let mut response = response(head);
         *response.status_mut() = StatusCode::OK;
@@ -66,20 +66,21 @@ impl Http2 {
         Ok(())
     }
 
-    /// Answers what is no request.
+    /// Responds to an invalid request.
     pub(super) fn refuse(&mut self, status: u16) {
         let mut response = Response::new(());
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
-        // A client that has gone needs no answer.
+        // It does not matter if the client has disconnected.
         let _ = self.respond.send_response(response, true);
     }
 
-    /// Whether an answer was sent whole.
+    /// Whether the response was sent completely.
     pub(super) fn ended(&self) -> bool {
         self.ended
     }
 
-    /// Ends the stream so that the client knows its answer to be cut off, for the reason that the endpoint gave.
+    /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
+    /// response is truncated.
     pub(super) fn cut(&mut self, code: Option<Http2Reason>) {
         if self.ended {
             return;
@@ -105,7 +106,7 @@ impl Http2 {
     }
 }
 
-/// The head as `h2` takes it. Fields that HTTP/2 cannot carry have no place in a valid head.
+/// Converts the head for `h2`. A valid head has no headers that HTTP/2 cannot carry.
 fn response(head: &ResponseHead) -> Response<()> {
     let mut response = Response::new(());
     *response.status_mut() = StatusCode::from_u16(head.status()).unwrap_or(StatusCode::BAD_GATEWAY);
@@ -124,7 +125,7 @@ impl Downstream for Http2 {
                 self.moved += data.len() as u64;
                 let len = data.len();
                 into.shared(data)?;
-                // It fails only for more than was received.
+                // This only fails when more is released than was received.
                 let _ = self.body.flow_control().release_capacity(len);
             }
             Some(Err(error)) => return Poll::Ready(Err(failed(error))),
@@ -145,20 +146,20 @@ impl Downstream for Http2 {
         reset.map(|_| gone(Stage::RelayAnswer))
     }
 
-    /// Frames are read as they come, so a reset is heard.
+    /// Frames are always read, so a reset is always noticed.
     fn is_deaf(&self) -> bool {
         false
     }
 
     fn interim(&mut self, head: &ResponseHead) {
-        // A client that has gone needs no hints.
+        // It does not matter if the client has disconnected.
         let _ = self.respond.send_informational(response(head));
     }
 
     fn begin(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
-            // Any success would be taken for a tunnel.
+            // The client would take any 2xx as an established tunnel.
             (true, _) if (200..300).contains(&head.status()) => {
                 let (stage, reason) = (Stage::ReceiveAnswer, Reason::UpstreamProtocol);
                 return Err(ProxyError::upstream(stage, Replay::Never, reason));

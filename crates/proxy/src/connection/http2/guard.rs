@@ -1,5 +1,5 @@
-//! What `h2` does not bound, seen in the frames on their way to it: floods of frames that ask for nothing, each of
-//! which it answers, and heads that are begun and never ended, for which it waits.
+//! Limits that `h2` lacks, enforced on the frames on their way to it: floods of control frames, each of which it
+//! acknowledges, and header blocks that are never finished, for which it would wait forever.
 
 use std::cell::Cell;
 use std::io;
@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The span over which frames are counted.
+/// The window in which frames are counted.
 const SPAN: Duration = Duration::from_secs(10);
 /// A frame's header, in bytes (RFC 9113 §4.1).
 const HEADER: usize = 9;
 
-/// A head begins with HEADERS and goes on with CONTINUATION, up to the flag END_HEADERS (RFC 9113 §6.10).
+/// A header block starts with HEADERS and continues with CONTINUATION until the END_HEADERS flag (RFC 9113 §6.10).
 const HEADERS: u8 = 0x1;
 const CONTINUATION: u8 = 0x9;
 const END_HEADERS: u8 = 0x4;
 
-/// Types of frames that carry a request, or that its flow control needs; h2 and [`Resets`](crate::connection::resets::Resets)
-/// bound these: DATA, HEADERS, RST_STREAM, WINDOW_UPDATE.
+/// The frame types that carry a request or its flow control: DATA, HEADERS, RST_STREAM, WINDOW_UPDATE. `h2` and
+/// [`ResetCounter`](crate::connection::resets::ResetCounter) limit these.
 const WORK: [u8; 4] = [0x0, HEADERS, 0x3, 0x8];
 
 /// A connection whose frames are counted as they come in.
@@ -31,7 +31,7 @@ pub(super) struct Guard<S> {
     seen: Rc<Seen>,
 }
 
-/// What the connection's task has to act on.
+/// What the guard has observed, for the connection's task to act on.
 pub(super) struct Seen {
     flooded: Cell<bool>,
     heard: Cell<Instant>,
@@ -39,17 +39,17 @@ pub(super) struct Seen {
 }
 
 impl Seen {
-    /// The client floods; nothing more is read.
+    /// Whether the client is flooding. Nothing more is read then.
     pub(super) fn flooded(&self) -> bool {
         self.flooded.get()
     }
 
-    /// When something came last.
+    /// When data was last received.
     pub(super) fn heard(&self) -> Instant {
         self.heard.get()
     }
 
-    /// Since when a head is under way; no other frame can come before it has ended.
+    /// When the unfinished header block started, if there is one. No other frame can arrive until it ends.
     pub(super) fn head_since(&self) -> Option<Instant> {
         self.head_since.get()
     }
@@ -82,7 +82,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guard<S> {
         if this.frames.exceeded() {
             this.seen.flooded.set(true);
             buf.set_filled(before);
-            cx.waker().wake_by_ref(); // for the connection to look
+            cx.waker().wake_by_ref(); // so that the connection's task notices
             return Poll::Pending;
         }
         Poll::Ready(Ok(()))
@@ -91,7 +91,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guard<S> {
 
 crate::stream::writes_pass!(Guard);
 
-/// Finds the frames in a stream of bytes, counts those that are no work and notes how long a head takes.
+/// Finds frame boundaries in a byte stream, counts control frames and times header blocks.
 struct Frames {
     limit: usize,
     /// Bytes until the next frame's header.
@@ -100,11 +100,11 @@ struct Frames {
     have: usize,
     since: Instant,
     count: usize,
-    /// A head has begun, and the frame that ends it is not here whole.
+    /// A header block has started, and its last frame is not complete.
     in_head: bool,
-    /// This frame is the last of a head.
+    /// The current frame is the last of a header block.
     ends_head: bool,
-    /// When the first bytes of a head were passed, if not all of it was.
+    /// When the unfinished header block started.
     head_since: Option<Instant>,
 }
 
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_found_however_the_bytes_are_cut() {
+    fn frames_are_found_however_the_bytes_are_split() {
         let bytes =
             [b"preface".to_vec(), frame(4, b""), frame(1, b"\x06\x06\x06"), frame(6, &[6; 8]), frame(0, b"")]
                 .concat();
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_is_under_way_until_its_last_frame_is_whole() {
+    fn a_header_block_is_unfinished_until_its_last_frame_is_complete() {
         let with = |kind, flags| {
             let mut frame = frame(kind, b"head");
             frame[4] = flags;
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_the_limit_in_a_span_is_a_flood() {
+    fn more_than_the_limit_in_a_window_is_a_flood() {
         let mut frames = Frames::new(0, 2);
         frames.pass(&frame(6, &[0; 8]).repeat(2));
         assert!(!frames.exceeded());

@@ -1,4 +1,4 @@
-//! A request of HTTP/2 as a head, by the validation that all versions share.
+//! Converts an HTTP/2 request to a head, with the validation that all versions share.
 
 use h2::RecvStream;
 use h2::ext::Protocol;
@@ -9,7 +9,7 @@ use crate::exchange::websocket::{self, WEBSOCKET};
 use crate::limits::Limits;
 use crate::reason::Reason;
 
-/// Why a head was not taken.
+/// Why a head was rejected.
 pub(super) struct Refused {
     pub(super) status: u16,
     pub(super) reason: Reason,
@@ -22,7 +22,8 @@ impl From<HeadError> for Refused {
     }
 }
 
-/// Reads a request into a head. `nonce` is for the key of a WebSocket (RFC 6455 §4.1), which HTTP/2 has none of.
+/// Reads a request into a head. `nonce` supplies the WebSocket key (RFC 6455 §4.1), which HTTP/2 clients do not
+/// send.
 pub(super) fn read(
     head: &mut RequestHead,
     parts: &Parts,
@@ -32,7 +33,7 @@ pub(super) fn read(
 ) -> Result<(), Refused> {
     let protocol = parts.extensions.get::<Protocol>().map(Protocol::as_str);
     let connect = parts.method == http::Method::CONNECT && protocol.is_none();
-    // Without `:authority` (which Host may stand for, RFC 9113 §8.3.1) `h2` checks `:scheme` and does not tell it.
+    // Without `:authority` (Host may replace it, RFC 9113 §8.3.1), `h2` validates `:scheme` but does not expose it.
     let scheme = Some(parts.uri.scheme_str().unwrap_or("http").as_bytes());
     let path = parts.uri.path_and_query().map(|path| path.as_str().as_bytes());
     let pseudo = PseudoFields {

@@ -1,4 +1,4 @@
-//! What we say about the connection, on the control stream (RFC 9114 §6.2.1).
+//! Our control stream (RFC 9114 §6.2.1).
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -11,13 +11,13 @@ use super::one_way::CONTROL;
 use super::settings;
 use crate::limits::Limits;
 
-/// No stream that a client opens has this number or a greater one (RFC 9114 §5.2).
+/// The GOAWAY ID that excludes no stream yet (RFC 9114 §5.2).
 pub(super) const NO_STREAM: u64 = (1 << 62) - 4;
 
-/// Until the other side has asked for no more on a stream, has all of it, or is gone.
+/// Resolves when the peer has stopped a stream, has acknowledged all of it, or is gone.
 pub(super) type Stopped = Pin<Box<dyn Future<Output = Result<Option<VarInt>, StoppedError>>>>;
 
-/// The stream, and what waits for it.
+/// The control stream and its send buffer.
 pub(super) struct Control {
     stream: SendStream,
     stopped: Stopped,
@@ -25,7 +25,7 @@ pub(super) struct Control {
 }
 
 impl Control {
-    /// Begins with our settings.
+    /// Queues the stream type and our SETTINGS.
     pub(super) fn new(stream: SendStream, limits: &Limits) -> Control {
         let (mut out, settings) = (Vec::new(), settings::ours(limits));
         write_number(&mut out, CONTROL);
@@ -34,7 +34,7 @@ impl Control {
         Control { stopped: Box::pin(stream.stopped()), stream, out }
     }
 
-    /// Requests on streams from this one on are not taken.
+    /// Queues a GOAWAY: requests from this stream ID on are not processed.
     pub(super) fn goaway(&mut self, stream: u64) {
         let mut payload = Vec::new();
         write_number(&mut payload, stream);
@@ -42,15 +42,16 @@ impl Control {
         self.out.extend_from_slice(&payload);
     }
 
-    /// Says that the connection lives, with a frame that means nothing (RFC 9114 §7.2.8): unlike the pings of QUIC, only
-    /// where there is something to live for.
+    /// Queues a reserved frame (RFC 9114 §7.2.8) as a keepalive. Unlike QUIC's own pings, it is only sent while
+    /// there are open requests.
     pub(super) fn ping(&mut self) {
         if self.out.is_empty() {
             write_header(&mut self.out, kind::RESERVED, 0);
         }
     }
 
-    /// Sends what waits; never ends where nothing does, unless the client wants to hear no more, which it may not.
+    /// Sends what is buffered. With an empty buffer it only resolves if the client stops the stream, which is an
+    /// error.
     pub(super) async fn send(&mut self) -> Result<(), Code> {
         poll_fn(|cx| {
             while !self.out.is_empty() {
@@ -69,7 +70,7 @@ impl Control {
         .await
     }
 
-    /// Whether everything is on its way.
+    /// Whether the buffer is empty.
     pub(super) fn is_sent(&self) -> bool {
         self.out.is_empty()
     }

@@ -1,4 +1,4 @@
-//! The client's side of an exchange over a stream of HTTP/3.
+//! The client's side of an exchange over an HTTP/3 stream.
 
 mod tunnel;
 
@@ -24,28 +24,28 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::reason::Reason;
 
-/// A stream and where its exchange stands.
+/// A stream and the state of its exchange.
 pub(super) struct Http3<'s> {
     send: SendStream,
     receiving: Receiving,
     shared: &'s Shared,
     stopped: Stopped,
-    /// The client is known to take no more.
+    /// The client has stopped reading.
     gone: bool,
-    /// What waits for room on the stream.
+    /// Frames that wait for flow control.
     out: VecDeque<Bytes>,
     begun: bool,
     ended: bool,
     finished: bool,
-    /// The answer ended with a reset, of which no arrival is told.
+    /// The stream was reset, so no acknowledgement will come.
     cut: bool,
     method: Method,
-    /// It is to become a tunnel (RFC 9220).
+    /// The request is an extended CONNECT (RFC 9220).
     connect: bool,
     trailers: Fields,
-    /// What is left of the body that the request said it has.
+    /// The bytes still missing from the request's Content-Length.
     owed: Option<u64>,
-    /// For what the client broke, the connection has to end.
+    /// The client's protocol violation, for which the connection must be closed.
     broken: Option<Code>,
     moved: u64,
 }
@@ -89,7 +89,7 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Answers what is no request.
+    /// Responds to an invalid request.
     pub(super) fn refuse(&mut self, status: u16) {
         match self.push_section(Some(status), &Fields::new()) {
             Ok(()) => (self.begun, self.ended) = (true, true),
@@ -97,17 +97,18 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// Whether an answer was sent whole.
+    /// Whether the response was sent completely.
     pub(super) fn ended(&self) -> bool {
         self.ended
     }
 
-    /// For what the connection has to end, if it has to.
+    /// The error with which the connection must be closed, if any.
     pub(super) fn broken(&self) -> Option<Code> {
         self.broken
     }
 
-    /// Ends the stream so that the client knows its answer to be cut off, for the reason that the endpoint gave.
+    /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
+    /// response is truncated.
     pub(super) fn cut(&mut self, error: &ProxyError) {
         let code = match (error.reason, error.code) {
             (Reason::BadRequest, _) => Code::Message,
@@ -122,14 +123,14 @@ impl<'s> Http3<'s> {
     pub(super) fn reset(&mut self, code: Code) {
         self.receiving.stop(code);
         if !self.ended {
-            // A client that has gone needs to be told nothing.
+            // It does not matter if the client has disconnected.
             let _ = self.send.reset(code.into());
             (self.ended, self.finished, self.cut) = (true, true, true);
         }
     }
 
-    /// Ready when the client has the whole answer, or wants no more of it; the rest of a request that is answered
-    /// already is not waited for (RFC 9114 §4.1).
+    /// Resolves when the client has acknowledged the whole response, or has stopped it. It does not wait for the
+    /// rest of the request (RFC 9114 §4.1).
     pub(super) async fn delivered(&mut self) {
         self.receiving.stop(Code::NoError);
         let written = std::future::poll_fn(|cx| self.poll_flush(cx)).await;
@@ -139,7 +140,7 @@ impl<'s> Http3<'s> {
         }
     }
 
-    /// A section that the client does not take is not sent (RFC 9114 §4.2.2).
+    /// A section that exceeds the client's limit is not sent (RFC 9114 §4.2.2).
     fn push_section(&mut self, status: Option<u16>, fields: &Fields) -> Result<(), ProxyError> {
         if section::size(status, fields) > self.shared.takes.get() {
             return Err(ProxyError::downstream(Stage::RelayAnswer, Reason::AnswerTooLarge));
@@ -152,7 +153,7 @@ impl<'s> Http3<'s> {
         Ok(())
     }
 
-    /// RFC 9220 §3: a tunnel begins with 200, and says nothing of the upgrade that HTTP/1.1 knows.
+    /// RFC 9220 §3: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
         let mut fields = head.fields.clone();
         fields.remove(b"sec-websocket-accept");
@@ -161,7 +162,7 @@ impl<'s> Http3<'s> {
         Ok(())
     }
 
-    /// Writes what waits; ready when the stream has taken it.
+    /// Writes the queued frames. Ready when the stream has accepted them all.
     fn poll_out(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         while !self.out.is_empty() {
             let written = ready!(pin!(self.send.write_chunks(self.out.make_contiguous())).poll(cx));
@@ -208,7 +209,7 @@ impl Downstream for Http3<'_> {
                     let data = self.receiving.gather(data).map_err(|broken| self.failed(broken))?;
                     return Poll::Ready(self.take(data, into));
                 }
-                // The request ends with its stream, lest something follows that is none of it.
+                // The request only ends with its stream, because invalid frames may follow the trailers.
                 Some(Part::Fields(section)) => self.trailers = self.read_trailers(&section)?,
                 None => break,
             }
@@ -228,20 +229,20 @@ impl Downstream for Http3<'_> {
         if self.gone { Poll::Ready(gone(Stage::RelayAnswer)) } else { Poll::Pending }
     }
 
-    /// Datagrams are read as they come, so a reset is heard.
+    /// Datagrams are always read, so a reset is always noticed.
     fn is_deaf(&self) -> bool {
         false
     }
 
     fn interim(&mut self, head: &ResponseHead) {
-        // A client that takes no hints as large as these does without.
+        // An interim response that exceeds the client's limit is dropped.
         let _ = self.push_section(Some(head.status()), &head.fields);
     }
 
     fn begin(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
-            // Any success would be taken for a tunnel.
+            // The client would take any 2xx as an established tunnel.
             (true, _) if (200..300).contains(&head.status()) => {
                 let (stage, reason) = (Stage::ReceiveAnswer, Reason::UpstreamProtocol);
                 return Err(ProxyError::upstream(stage, Replay::Never, reason));
@@ -289,7 +290,7 @@ impl Downstream for Http3<'_> {
         ready!(self.poll_out(cx))?;
         if self.ended && !self.finished {
             self.finished = true;
-            // It fails for a stream that the client has stopped, which is its end as well.
+            // This only fails if the client has stopped the stream, which ends it too.
             let _ = self.send.finish();
         }
         Poll::Ready(Ok(()))

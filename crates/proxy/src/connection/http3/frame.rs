@@ -1,9 +1,9 @@
-//! What HTTP/3 is written in: numbers, frames and codes (RFC 9114 §7, §8.1; RFC 9000 §16).
+//! The wire format of HTTP/3: variable-length integers, frames and error codes (RFC 9114 §7, §8.1; RFC 9000 §16).
 
 use bytes::{Buf, Bytes};
 use quinn::VarInt;
 
-/// Types of frames (RFC 9114 §7.2).
+/// Frame types (RFC 9114 §7.2).
 pub(super) mod kind {
     pub(in super::super) const DATA: u64 = 0x0;
     pub(in super::super) const HEADERS: u64 = 0x1;
@@ -12,13 +12,13 @@ pub(super) mod kind {
     pub(in super::super) const PUSH_PROMISE: u64 = 0x5;
     pub(in super::super) const GOAWAY: u64 = 0x7;
     pub(in super::super) const MAX_PUSH_ID: u64 = 0xd;
-    /// One of those that never mean anything (RFC 9114 §7.2.8).
+    /// A reserved type, which receivers ignore (RFC 9114 §7.2.8).
     pub(in super::super) const RESERVED: u64 = 0x21;
-    /// What HTTP/2 has under these numbers is an error here (RFC 9114 §7.2.8).
+    /// Frame types of HTTP/2, which are an error here (RFC 9114 §7.2.8).
     pub(in super::super) const OF_HTTP2: [u64; 4] = [0x2, 0x6, 0x8, 0x9];
 }
 
-/// Why a stream or connection ends (RFC 9114 §8.1; RFC 9204 §6).
+/// Error codes of streams and connections (RFC 9114 §8.1; RFC 9204 §6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]
 pub(super) enum Code {
@@ -47,7 +47,7 @@ impl From<Code> for VarInt {
     }
 }
 
-/// A number at the beginning of `bytes`, and how long it is; none if it is not here whole.
+/// The variable-length integer at the start of `bytes`, and its length. `None` if it is incomplete.
 pub(super) fn number(bytes: &[u8]) -> Option<(u64, usize)> {
     let first = *bytes.first()?;
     let length = 1 << (first >> 6);
@@ -56,7 +56,7 @@ pub(super) fn number(bytes: &[u8]) -> Option<(u64, usize)> {
     Some((value, length))
 }
 
-/// Writes a number, in its shortest form; one beyond 2⁶²−1 cannot be.
+/// Writes a variable-length integer in its shortest form. It must be below 2⁶².
 pub(super) fn write_number(into: &mut Vec<u8>, number: u64) {
     let bytes = number.to_be_bytes();
     let (form, length) = match number {
@@ -72,13 +72,13 @@ pub(super) fn write_number(into: &mut Vec<u8>, number: u64) {
     }
 }
 
-/// The beginning of a frame.
+/// Writes a frame header.
 pub(super) fn write_header(into: &mut Vec<u8>, kind: u64, length: usize) {
     write_number(into, kind);
     write_number(into, length as u64);
 }
 
-/// A frame's beginning as it comes in: type and length.
+/// An incremental parser of a frame header: type and length.
 #[derive(Default)]
 pub(super) struct Header {
     bytes: [u8; 16],
@@ -86,7 +86,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Takes what of `bytes` belongs to the header; type and length once they are whole.
+    /// Consumes the header's bytes. Returns type and length once they are complete.
     pub(super) fn take(&mut self, bytes: &mut Bytes) -> Option<(u64, u64)> {
         loop {
             if let Some(found) = self.read() {
@@ -107,7 +107,7 @@ impl Header {
         Some((kind, size))
     }
 
-    /// Whether a part of a header has come.
+    /// Whether part of a header has arrived.
     pub(super) fn begun(&self) -> bool {
         self.have > 0
     }

@@ -1,4 +1,4 @@
-//! A client's handshake, and whether it gets in.
+//! The QUIC handshake and client certificate admission.
 
 use std::rc::Rc;
 
@@ -14,10 +14,10 @@ use crate::tls::{Admission, Chosen};
 /// `certificate_required`.
 const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 
-/// A connection, the listener that it is for, and how its client got in if that is guarded.
+/// A connection, its listener, and the client's admission if the listener validates certificates.
 pub(super) type Established = (Connection, Chosen, Option<Rc<Admission>>);
 
-/// A connection after its handshake; no reason where it was refused for one that is counted already.
+/// Completes the handshake. The error is `None` if its reason has already been counted.
 pub(super) async fn establish(connecting: Connecting) -> Result<Established, Option<Reason>> {
     let quic = connecting.await.map_err(|error| refusal(&error))?;
     let chosen = quic.handshake_data().and_then(|data| data.downcast::<Chosen>().ok());
@@ -30,7 +30,7 @@ pub(super) async fn establish(connecting: Connecting) -> Result<Established, Opt
     Ok((quic, chosen, admission.map(Rc::new)))
 }
 
-/// Why a handshake failed; none where the handshake itself was told.
+/// Why a handshake failed. `None` if the TLS layer has already counted it.
 pub(super) fn refusal(error: &ConnectionError) -> Option<Reason> {
     let is_about_certificate =
         |code| CERTIFICATE_ALERTS.iter().any(|alert| TransportErrorCode::crypto(*alert) == code);

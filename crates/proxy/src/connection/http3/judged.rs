@@ -1,4 +1,4 @@
-//! What is read of a client's stream, for those who judge it: fuzz targets.
+//! Entry points to the HTTP/3 parsers, for fuzz targets.
 
 use std::rc::Rc;
 
@@ -10,17 +10,17 @@ use super::receive::{Frames, Part};
 use super::section;
 use crate::limits::Limits;
 
-/// A part of a request of HTTP/3.
+/// A part of an HTTP/3 request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Http3Part {
-    /// A field section, encoded: the first is the head, another the trailers.
+    /// An encoded field section: the first is the head, a second the trailers.
     Fields(Vec<u8>),
     /// Some of the body.
     Data(Vec<u8>),
 }
 
-/// The parts of a request whose stream comes in pieces of this many bytes, up to where it breaks HTTP/3. Data that
-/// nothing parts is one.
+/// Parses a request stream that arrives in pieces of `piece` bytes, up to its first protocol violation. Adjacent
+/// data is merged.
 #[must_use]
 pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
     let limits = Limits::default();
@@ -42,7 +42,7 @@ pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
     parts
 }
 
-/// The head that a field section is, if it is valid. `ended` says that no body follows.
+/// Decodes a field section as a request head. `None` if it is invalid. `ended` says that no body follows.
 #[must_use]
 pub fn http3_head(section: &[u8], ended: bool) -> Option<RequestHead> {
     let (mut head, limits) = (RequestHead::new(), Limits::default());
@@ -51,7 +51,7 @@ pub fn http3_head(section: &[u8], ended: bool) -> Option<RequestHead> {
     Some(head)
 }
 
-/// The trailers that a field section is, if it is valid, without those that are not passed on.
+/// Decodes a field section as trailers, without the forbidden ones. `None` if it is invalid.
 #[must_use]
 pub fn http3_trailers(section: &[u8]) -> Option<Fields> {
     section::read_trailers(section, &Limits::default()).ok()

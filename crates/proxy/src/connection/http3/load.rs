@@ -1,14 +1,14 @@
-//! What a connection's client sends that is no request, counted.
+//! The limit on frames and streams that carry no request.
 
 use std::cell::RefCell;
 
 use crate::connection::resets::Resets;
 
-/// Frames and streams of a connection that carry no request.
+/// Counts a connection's frames and streams that carry no request.
 pub(super) struct Load(RefCell<Resets>);
 
 impl Load {
-    /// `limit` is how many there may be in ten seconds.
+    /// `limit` is the number allowed in ten seconds.
     pub(super) fn new(limit: usize) -> Load {
         Load(RefCell::new(Resets::new(limit)))
     }

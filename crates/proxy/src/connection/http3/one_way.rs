@@ -1,4 +1,4 @@
-//! Streams of one direction: those that HTTP/3 and QPACK need, and any that mean nothing to us (RFC 9114 §6.2).
+//! The client's unidirectional streams: control, QPACK, and unknown types (RFC 9114 §6.2).
 
 use std::rc::Rc;
 
@@ -10,16 +10,16 @@ use super::qpack::{self, OfDecoder, instructions};
 use super::{Shared, settings};
 use crate::buffers::READ;
 
-/// Types of streams (RFC 9114 §6.2; RFC 9204 §4.2).
+/// Stream types (RFC 9114 §6.2; RFC 9204 §4.2).
 pub(super) const CONTROL: u64 = 0x0;
 const PUSH: u64 = 0x1;
 const QPACK_ENCODER: u64 = 0x2;
 const QPACK_DECODER: u64 = 0x3;
 
-/// The largest frame on a control stream that has a meaning, in bytes: room for two hundred settings.
+/// The largest known frame on a control stream, in bytes: room for two hundred settings.
 const CONTROL_FRAME: u64 = 4096;
 
-/// Reads a stream that a client has opened, to its end.
+/// Reads a stream that the client has opened, until it ends.
 pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
     if !shared.load.count() {
         return shared.fail(Code::ExcessiveLoad);
@@ -40,12 +40,12 @@ pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
         }
         PUSH => Err(Code::StreamCreation),
         _ => {
-            // One that the client has ended already needs no telling.
+            // This only fails if the client has already ended the stream.
             let _ = stream.stop(Code::StreamCreation.into());
             return;
         }
     };
-    // The connection lives no longer than the streams that it needs.
+    // These streams are critical: closing one is a connection error.
     shared.fail(ended.err().unwrap_or(Code::ClosedCriticalStream));
 }
 
@@ -53,7 +53,7 @@ async fn more(stream: &mut RecvStream) -> Option<Bytes> {
     stream.read_chunk(READ, true).await.ok().flatten().map(|chunk| chunk.bytes)
 }
 
-/// The type of a stream, with which it begins; `rest` is what came with it. None if it ends before.
+/// Reads the stream type, and leaves the bytes that follow it in `rest`. `None` if the stream ends first.
 async fn kind_of(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
     let mut begun = Vec::new();
     loop {
@@ -66,7 +66,7 @@ async fn kind_of(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
     }
 }
 
-/// The client's control stream: settings first, then what little concerns a server.
+/// Reads the client's control stream: SETTINGS first, then the few frames that concern a server.
 async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> Result<(), Code> {
     let (mut header, mut settled, mut pushes) = (Header::default(), false, Pushes::default());
     loop {
@@ -107,7 +107,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
     }
 }
 
-/// A frame's payload; none if the stream ends within.
+/// Reads a frame's payload. `None` if the stream ends first.
 async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Result<Option<Vec<u8>>, Code> {
     if length > CONTROL_FRAME {
         return Err(Code::ExcessiveLoad);
@@ -125,7 +125,7 @@ async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Res
     }
 }
 
-/// Passes over a payload; false if the stream ends within.
+/// Skips a payload. False if the stream ends first.
 async fn pass_over(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool {
     loop {
         let passed = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
@@ -141,7 +141,7 @@ async fn pass_over(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) ->
     }
 }
 
-/// GOAWAY and MAX_PUSH_ID: one number, about pushes, of which there are none.
+/// The push ID of GOAWAY and MAX_PUSH_ID. We never push.
 fn identifier(payload: &[u8]) -> Result<u64, Code> {
     match number(payload) {
         Some((identifier, length)) if length == payload.len() => Ok(identifier),
@@ -149,17 +149,17 @@ fn identifier(payload: &[u8]) -> Result<u64, Code> {
     }
 }
 
-/// What a client has said of pushes.
+/// The client's limits on push IDs.
 #[derive(Default)]
 struct Pushes {
-    /// It takes those up to this one,
+    /// The last MAX_PUSH_ID.
     allowed: Option<u64>,
-    /// and then those before this one.
+    /// The push ID of the last GOAWAY.
     left: Option<u64>,
 }
 
 impl Pushes {
-    /// RFC 9114 §7.2.7: what was allowed stays so.
+    /// RFC 9114 §7.2.7: MAX_PUSH_ID must not decrease.
     fn allow(&mut self, push: u64) -> Result<(), Code> {
         match self.allowed.replace(push) {
             Some(before) if push < before => Err(Code::Id),
@@ -167,7 +167,7 @@ impl Pushes {
         }
     }
 
-    /// RFC 9114 §5.2: what was not taken is not taken later.
+    /// RFC 9114 §5.2: the ID of GOAWAY must not increase.
     fn go_away(&mut self, push: u64) -> Result<(), Code> {
         match self.left.replace(push) {
             Some(before) if push > before => Err(Code::Id),
@@ -176,7 +176,7 @@ impl Pushes {
     }
 }
 
-/// Reads what concerns a dynamic table, to the stream's end.
+/// Reads QPACK instructions until the stream ends.
 async fn instructed(
     stream: &mut RecvStream,
     mut bytes: Bytes,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn pushes_are_allowed_once_for_all_and_given_up_so() {
+    fn max_push_id_never_decreases_and_goaway_never_increases() {
         let mut pushes = Pushes::default();
         assert_eq!([5, 5, 7, 6].map(|push| pushes.allow(push)), [Ok(()), Ok(()), Ok(()), Err(Code::Id)]);
         assert_eq!([7, 7, 0, 1].map(|push| pushes.go_away(push)), [Ok(()), Ok(()), Ok(()), Err(Code::Id)]);

@@ -1,6 +1,7 @@
-//! Field sections without a dynamic table (RFC 9204): what clients may send us, and what we send.
+//! QPACK without a dynamic table (RFC 9204), in both directions.
 //!
-//! The crates that do this hand out only what they have made of it, in which repeated pseudo-fields are one.
+//! The existing crates only expose a processed result, in which repeated pseudo-headers are merged and can no
+//! longer be rejected.
 
 mod huffman;
 pub(super) mod instructions;
@@ -12,16 +13,16 @@ pub(super) use table::write_field;
 
 use self::integer::Reader;
 
-/// Why a section is none.
+/// Why a section cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Error {
     /// It is malformed, or refers to a dynamic table.
     Malformed,
-    /// Its fields are larger than they may be, as RFC 9114 §4.2.2 counts them.
+    /// Its fields exceed the limit, counted as in RFC 9114 §4.2.2.
     TooLarge,
 }
 
-/// What a field counts beside its text, in bytes (RFC 9114 §4.2.2).
+/// The overhead counted per field, in bytes (RFC 9114 §4.2.2).
 pub(super) const OVERHEAD: usize = 32;
 
 /// A section that was decoded: its fields, in order.
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_a_dynamic_table_or_ends_early_is_malformed() {
+    fn dynamic_table_references_and_truncation_are_malformed() {
         for section in [
             &b"\x01\x00"[..],
             b"\x00\x00\x80",
@@ -148,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(
+        fn encoded_fields_round_trip(
             given in prop::collection::vec(("[a-z:-]{1,20}|vary|:status|etag", "[ -~]{0,40}|origin|200|304"), 0..8)
         ) {
             let mut section = PREFIX.to_vec();

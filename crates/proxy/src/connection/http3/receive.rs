@@ -1,4 +1,4 @@
-//! What comes on a request's stream: frames, taken apart as their bytes come, and never more of them than is asked for.
+//! Incremental parsing of a request stream. Nothing is read until it is needed.
 
 use std::future::Future as _;
 use std::pin::pin;
@@ -18,20 +18,20 @@ const SMALL: usize = 1024;
 /// A part of a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Part {
-    /// A field section: the first is the head, another the trailers.
+    /// A field section: the first is the head, a second the trailers.
     Fields(Vec<u8>),
     /// Some of the body.
     Data(Bytes),
 }
 
-/// Why no part comes any more.
+/// Why a request stream failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Broken {
     /// The client reset the stream, or the connection has ended.
     Gone,
-    /// A field section is larger than it may be.
+    /// A field section exceeds the limit.
     TooLarge,
-    /// The client broke HTTP/3, for which the connection ends.
+    /// The client violated HTTP/3, so the connection must be closed.
     Protocol(Code),
 }
 
@@ -43,7 +43,7 @@ enum State {
     Unknown { left: u64 },
 }
 
-/// What a request's stream is in (RFC 9114 §4.1).
+/// The position within the request (RFC 9114 §4.1).
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     BeforeHead,
@@ -53,12 +53,12 @@ enum Place {
     Tunnel,
 }
 
-/// The frames of a request's stream (RFC 9114 §4.1), independent of where they come from.
+/// A sans-I/O parser for the frames of a request stream (RFC 9114 §4.1).
 pub(super) struct Frames {
     header: Header,
     state: State,
     place: Place,
-    /// How large one may be.
+    /// The largest field section, in bytes.
     limit: usize,
     load: Rc<Load>,
 }
@@ -68,7 +68,7 @@ impl Frames {
         Frames { header: Header::default(), state: State::Between, place: Place::BeforeHead, limit, load }
     }
 
-    /// The next part, of what has come; nothing if there is no whole one left in `bytes`.
+    /// The next part. `None` if `bytes` is used up first.
     pub(super) fn next(&mut self, bytes: &mut Bytes) -> Result<Option<Part>, Broken> {
         loop {
             match &mut self.state {
@@ -142,7 +142,8 @@ fn upto(bytes: &Bytes, left: u64) -> usize {
     bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX))
 }
 
-/// Whether frames of a type have a meaning, which they do not have here; others are passed over (RFC 9114 §9).
+/// Whether a frame type is defined, and therefore an error where it is unexpected. Unknown types are skipped (RFC
+/// 9114 §9).
 fn is_known(kind: u64) -> bool {
     let here = [
         kind::DATA,
@@ -156,12 +157,12 @@ fn is_known(kind: u64) -> bool {
     here.contains(&kind) || kind::OF_HTTP2.contains(&kind)
 }
 
-/// A request as it comes in.
+/// The receiving side of a request stream.
 pub(super) struct Receiving {
     stream: RecvStream,
     frames: Frames,
     bytes: Bytes,
-    /// A part that was looked at.
+    /// A part that was peeked at.
     held: Option<Part>,
     ended: bool,
 }
@@ -187,8 +188,8 @@ impl Receiving {
         }
     }
 
-    /// Data, and what has come after it, as one piece if it is small: it would hold on to the datagram that it came in,
-    /// and a body may come in frames of a byte.
+    /// Copies small data, together with any that follows, into one buffer. A slice would keep its whole datagram
+    /// alive, and a body may arrive in frames of one byte.
     pub(super) fn gather(&mut self, data: Bytes) -> Result<Bytes, Broken> {
         if data.len() >= SMALL {
             return Ok(data);
@@ -206,13 +207,13 @@ impl Receiving {
         Ok(gathered.into())
     }
 
-    /// Whether the request has another part, which stays.
+    /// Whether the request has another part, without consuming it.
     pub(super) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Broken>> {
         self.held = ready!(self.poll_part(cx))?;
         Poll::Ready(Ok(self.held.is_some()))
     }
 
-    /// From now on there is nothing but data.
+    /// From now on, only DATA frames are allowed.
     pub(super) fn become_tunnel(&mut self) -> Result<(), Broken> {
         let unexpected = self.frames.place != Place::Body;
         self.frames.place = Place::Tunnel;
@@ -234,10 +235,10 @@ impl Receiving {
         Poll::Ready(Ok(!self.bytes.is_empty()))
     }
 
-    /// Asks the client to send no more, unless it has ended.
+    /// Sends STOP_SENDING, unless the stream has ended.
     pub(super) fn stop(&mut self, code: Code) {
         if !self.ended {
-            // A client that has reset the stream knows.
+            // This only fails if the client has reset the stream.
             let _ = self.stream.stop(code.into());
         }
     }
@@ -257,7 +258,7 @@ mod tests {
         frame
     }
 
-    /// The parts of a stream that comes in pieces of this size, what data there is taken together, or why it broke.
+    /// Parses a stream that arrives in pieces of this size, merging adjacent data.
     fn parts(stream: &[u8], cut: usize) -> Result<(Vec<Part>, bool), Broken> {
         let mut frames = Frames::new(16, Rc::new(Load::new(3)));
         let mut parts = Vec::new();
@@ -305,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_that_have_no_place_on_a_request_break_the_connection() {
+    fn unexpected_frames_are_connection_errors() {
         let head = frame(kind::HEADERS, b"h");
         let unexpected = Err(Broken::Protocol(Code::FrameUnexpected));
         for other in
@@ -320,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_nothing_is_counted_and_large_sections_are_not_kept() {
+    fn empty_frames_are_counted_and_large_sections_are_not_buffered() {
         let head = frame(kind::HEADERS, b"h");
         let flood = [&head[..], &frame(0x21, b"").repeat(2), &frame(kind::DATA, b"").repeat(2)].concat();
         assert_eq!(parts(&flood, 5), Err(Broken::Protocol(Code::ExcessiveLoad)));
@@ -330,7 +331,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a client sends, its parts are the same however it was cut, and nothing panics.
+        /// Any input parses the same however it is split, and nothing panics.
         #[test]
         fn any_bytes_are_read_the_same_however_they_are_cut(bytes: Vec<u8>, cut in 1usize..8) {
             prop_assert_eq!(parts(&bytes, cut), parts(&bytes, bytes.len().max(1)));

@@ -1,4 +1,4 @@
-//! A connection under way, to its end.
+//! The life cycle of an established connection.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -20,45 +20,45 @@ use crate::tls::TlsListener;
 use crate::view::Version;
 use crate::worker::Worker;
 
-/// How many round trips a client that is told to leave has, for the requests that it has sent before it heard.
+/// The round trips between the first and the final GOAWAY, for requests that are already in flight.
 const LEAVING_ROUND_TRIPS: u32 = 3;
-/// What is less than a round trip for anybody.
+/// The least time between the two GOAWAY frames.
 const LEAVING_AT_LEAST: Duration = Duration::from_millis(100);
 
-/// How far a connection's end has come.
+/// The phases of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Open,
-    /// The client has been told to open no more streams, and may have done so before it heard.
+    /// The first GOAWAY was sent. Requests may still be in flight.
     Leaving,
-    /// It has been told which streams were the last.
+    /// The final GOAWAY was sent, with the last accepted stream.
     Closing,
 }
 
-/// Where a connection stands.
+/// The state of a connection.
 pub(super) struct Running {
     shared: Rc<Shared>,
     control: Control,
     timer: Timer,
     listener: Weak<TlsListener>,
-    /// The configuration that was looked at last, which is not held.
+    /// The configuration that was last checked. Weak, so that it is not kept alive.
     seen: rc::Weak<Version>,
     phase: Phase,
-    /// The first stream that was not taken.
+    /// The first stream ID that has not been accepted.
     next: u64,
     /// What the timer was set for.
     waits_as: Option<(Phase, bool)>,
 }
 
-/// What a connection is woken by.
+/// What wakes a connection.
 enum Event {
     Opened(SendStream, RecvStream),
     OpenedOneWay(RecvStream),
-    /// The timer's, or that of a proxy that drains.
+    /// The timer expired, or the proxy started draining.
     Time,
-    /// Something may have changed that is looked at anyway.
+    /// Something may have changed that the loop checks anyway.
     Look,
-    /// The client broke HTTP/3.
+    /// The client violated HTTP/3.
     Broken(Code),
     Ended,
 }
@@ -120,7 +120,8 @@ impl Running {
         }
     }
 
-    /// Whether the client has to go: everything ends, it would get in no more, or not as it did.
+    /// Whether to shut down: the proxy is draining, the client is no longer admitted, or the listener's TLS
+    /// settings changed.
     fn has_to_leave(&mut self) -> bool {
         let Shared { worker, address, client, .. } = &*self.shared;
         if worker.draining() || client.borrow().is_leaving() {
@@ -136,13 +137,13 @@ impl Running {
         served.is_none_or(|tls| !std::ptr::eq(Arc::as_ptr(tls), self.listener.as_ptr()))
     }
 
-    /// Has the client open no more streams; those that are open go on.
+    /// Sends the first GOAWAY. Open streams continue.
     fn leave(&mut self) {
         self.phase = Phase::Leaving;
         self.control.goaway(NO_STREAM);
     }
 
-    /// Takes no more streams from now on. Those that come are refused, so that a client may try them elsewhere.
+    /// Sends the final GOAWAY. Later streams are rejected, so that the client can retry them elsewhere.
     fn close(&mut self) {
         self.phase = Phase::Closing;
         self.control.goaway(self.next);
@@ -157,11 +158,11 @@ impl Running {
 
     fn start(&mut self, mut send: SendStream, mut receive: RecvStream) {
         if self.phase == Phase::Closing {
-            // It fails where the client has reset the stream, which is the same.
+            // This only fails if the client has reset the stream, which has the same effect.
             let _ = (receive.stop(Code::RequestRejected.into()), send.reset(Code::RequestRejected.into()));
             return;
         }
-        self.next = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: a client's streams of both directions
+        self.next = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
         stream::start(&self.shared, send, receive);
     }
 
@@ -178,11 +179,11 @@ impl Running {
             Phase::Closing if idle => limits.drain_idle_timeout,
             Phase::Closing => limits.h3_ping,
         };
-        // Never cleared: the wheel is where draining finds those that it has to wake.
+        // Never cleared: draining wakes connections through the timer wheel.
         self.timer.set(if timeout.is_zero() { LONG } else { timeout });
     }
 
-    /// What follows when the time is over; true if the connection ends.
+    /// Handles an expired timer. True if the connection ends.
     fn expired(&mut self) -> bool {
         match self.phase {
             Phase::Leaving => self.close(),
@@ -197,7 +198,7 @@ impl Running {
     }
 }
 
-/// Ready when the timer has expired, or the proxy drains and the connection does not know it.
+/// Resolves when the timer expires, or when the proxy drains and the connection has not noticed yet.
 async fn time(timer: &Timer, worker: &Worker, phase: Phase) {
     poll_fn(|cx| match phase {
         Phase::Open if worker.draining() => Poll::Ready(()),

@@ -1,6 +1,6 @@
-//! Field sections (QPACK, RFC 9204) as heads, by the validation that all versions share, and heads as field sections.
+//! Converts field sections (QPACK, RFC 9204) to and from heads, with the validation that all versions share.
 //!
-//! No dynamic table is allowed to clients or used: memory of theirs on our side, and one more thing to flood.
+//! No dynamic table is used or allowed: it would be memory that clients control, and one more thing to flood.
 
 use portcullis_http1::{
     Fields, HeadError, HeadLimits, KnownSet, PseudoFields, RequestHead, Version, check_multiplexed_field,
@@ -13,12 +13,12 @@ use crate::exchange::websocket::{self, WEBSOCKET};
 use crate::limits::Limits;
 use crate::reason::Reason;
 
-/// Why a section was not taken.
+/// Why a section was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
-    /// The request is answered with this status.
+    /// The request gets a response with this status.
     Answer(u16, Reason),
-    /// The connection ends.
+    /// The connection is closed.
     Connection(Code),
 }
 
@@ -29,8 +29,7 @@ impl From<HeadError> for Refused {
     }
 }
 
-/// How large a section may be that is taken in, in bytes: between this and the limit for heads lies what is answered
-/// with 431 in our words.
+/// The largest section that is decoded, in bytes. Sections between the head limit and this get a regular 431.
 pub(super) fn largest(limits: &Limits) -> usize {
     limits.head_bytes.0.saturating_mul(2)
 }
@@ -42,7 +41,7 @@ fn decode(section: &[u8], limits: &Limits) -> Result<Section, Refused> {
     })
 }
 
-/// Reads a section into a request's head, which [`finish`] is still to check.
+/// Reads a section into a request head, which [`finish`] still has to validate.
 pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> Result<(), Refused> {
     let fields = decode(section, limits)?;
     match pseudo_fields(&fields)? {
@@ -58,7 +57,7 @@ pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> R
     Ok(())
 }
 
-/// Checks a head. `ended` says that no body follows, `nonce` is for the key of a WebSocket.
+/// Validates a head. `ended` says that no body follows; `nonce` supplies the WebSocket key.
 pub(super) fn finish(
     head: &mut RequestHead,
     ended: bool,
@@ -77,8 +76,8 @@ fn is_pseudo(name: &[u8]) -> bool {
     name.first() == Some(&b':')
 }
 
-/// RFC 9114 §4.3: before all others, each once, none that is not defined for requests, and none empty. With the protocol
-/// to which a CONNECT asks to switch (RFC 9220 §3).
+/// RFC 9114 §4.3: pseudo-headers come first, appear once, are defined for requests and are not empty. Also returns
+/// the `:protocol` of an extended CONNECT (RFC 9220 §3).
 fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), HeadError> {
     let (mut method, mut scheme, mut authority, mut path, mut protocol) = (None, None, None, None, None);
     for (name, value) in fields.iter().take_while(|(name, _)| is_pseudo(name)) {
@@ -101,7 +100,7 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
     Ok((PseudoFields { method, scheme, authority, path }, protocol))
 }
 
-/// Reads the section of trailers; those that may not be passed on (RFC 9110 §6.5.1) are left out.
+/// Reads trailers, dropping those that must not be forwarded (RFC 9110 §6.5.1).
 pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, Refused> {
     let decoded = decode(section, limits)?;
     if decoded.len() > limits.head_fields {
@@ -117,15 +116,14 @@ pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, R
     Ok(trailers)
 }
 
-/// How large a section is as clients count it, with 32 bytes more for each field (RFC 9114 §4.2.2).
+/// The size of a section as clients count it, with 32 extra bytes per field (RFC 9114 §4.2.2).
 pub(super) fn size(status: Option<u16>, fields: &Fields) -> u64 {
     let one = |name: usize, value: usize| (name + value + qpack::OVERHEAD) as u64;
     let status = status.map_or(0, |_| one(":status".len(), 3));
     status + fields.iter().map(|(name, value, _)| one(name.len(), value.len())).sum::<u64>()
 }
 
-/// Writes a section: the status of a head, and fields but for those of a connection, which HTTP/3 cannot carry
-/// (RFC 9114 §4.2).
+/// Encodes a status and fields, without the connection-specific ones that HTTP/3 forbids (RFC 9114 §4.2).
 pub(super) fn write(status: Option<u16>, fields: &Fields) -> Vec<u8> {
     let mut section = qpack::PREFIX.to_vec();
     if let Some(status) = status {
@@ -180,9 +178,9 @@ mod tests {
         assert_eq!(head.host(), Some(&b"a.test"[..]));
     }
 
-    /// RFC 9114 §4.2, §4.3: what is malformed is refused, and so cannot be smuggled into an HTTP/1 request.
+    /// RFC 9114 §4.2, §4.3: malformed sections are rejected, so nothing can be smuggled into an HTTP/1 request.
     #[test]
-    fn malformed_sections_are_refused() {
+    fn malformed_sections_are_rejected() {
         let with = |more: &[(&'static str, &'static str)]| [&GET[..], more].concat();
         let bad = Refused::Answer(400, Reason::BadRequest);
         let without = |name: &str| GET.into_iter().filter(|(this, _)| *this != name).collect::<Vec<_>>();
@@ -227,7 +225,7 @@ mod tests {
         }
     }
 
-    /// RFC 9220 §3: a request with scheme and path, which its backend of HTTP/1.1 sees as an upgrade.
+    /// RFC 9220 §3: an extended CONNECT has a scheme and a path, and an HTTP/1.1 backend sees it as an upgrade.
     #[test]
     fn a_connect_with_a_protocol_asks_for_an_upgrade() {
         let asking = |protocol| [&[CONNECT, (":protocol", protocol)], &GET[1..]].concat();
@@ -245,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_carries_no_field_of_a_connection() {
+    fn a_response_carries_no_connection_specific_header() {
         let mut fields = Fields::new();
         for name in ["connection", "keep-alive", "transfer-encoding", "upgrade", "proxy-connection"] {
             fields.push(name.as_bytes(), b"x");
@@ -255,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn large_heads_are_answered_with_431() {
+    fn large_heads_get_431() {
         let long = "x".repeat(Limits::default().head_bytes.0 * 3);
         let found = said(&[&GET[..], &[("a", &long)]].concat()).err();
         assert_eq!(found, Some(Refused::Answer(431, Reason::HeadTooLarge)));
@@ -264,14 +262,14 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_a_dynamic_table_ends_the_connection() {
+    fn a_dynamic_table_reference_closes_the_connection() {
         let mut head = RequestHead::new();
         let found = read(&mut head, &[0, 0, 0x80], &Limits::default());
         assert_eq!(found, Err(Refused::Connection(Code::QpackDecompression)));
     }
 
     #[test]
-    fn trailers_are_checked_and_those_that_may_not_be_one_are_left_out() {
+    fn trailers_are_validated_and_forbidden_ones_are_dropped() {
         let limits = Limits::default();
         let trailers = read_trailers(&section(&[("grpc-status", "0"), ("host", "b")]), &limits).unwrap();
         let kept: Vec<_> = trailers.iter().map(|(name, value, _)| (name, value)).collect();
@@ -283,9 +281,9 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever a client sends is read without a panic, and what is taken is fit for HTTP/1: no line can be added.
+        /// No input panics, and whatever is accepted is safe for HTTP/1: it cannot inject a line.
         #[test]
-        fn any_section_is_refused_or_fit_for_a_backend(
+        fn any_section_is_rejected_or_safe_for_a_backend(
             fields in prop::collection::vec(("[ -~\r\n\0]{0,9}|:path|:method|host", "[ -~\r\n\0]{0,12}"), 0..4),
             bytes: Vec<u8>,
         ) {

@@ -1,4 +1,4 @@
-//! What each side says of itself at first (RFC 9114 §7.2.4).
+//! The SETTINGS frame (RFC 9114 §7.2.4).
 
 use super::frame::{Code, number, write_number};
 use super::section;
@@ -8,22 +8,23 @@ use crate::limits::Limits;
 const MAX_FIELD_SECTION_SIZE: u64 = 0x6;
 /// Whether streams may become tunnels (RFC 9220 §5).
 const ENABLE_CONNECT_PROTOCOL: u64 = 0x8;
-/// Those of HTTP/2, which are an error here.
+/// Settings of HTTP/2, which are an error here.
 const OF_HTTP2: [u64; 5] = [0x0, 0x2, 0x3, 0x4, 0x5];
 
-/// Our settings: pairs of numbers.
+/// Our settings, as identifier and value pairs.
 pub(super) fn ours(limits: &Limits) -> Vec<u8> {
     let mut settings = Vec::new();
     write_number(&mut settings, MAX_FIELD_SECTION_SIZE);
-    // Clients count 32 bytes more for each field (RFC 9114 §4.2.2) than our limit does: they are told what is taken
-    // in, lest they keep back what would be served.
+    // Clients count 32 more bytes per field (RFC 9114 §4.2.2) than our limit does. Advertise the decoding limit, so
+    // that they do not hold back requests that would be served.
     write_number(&mut settings, section::largest(limits) as u64);
     write_number(&mut settings, ENABLE_CONNECT_PROTOCOL);
     write_number(&mut settings, 1);
     settings
 }
 
-/// The client's, none of them twice. What changes what we send is how large a section of fields it takes, if it says.
+/// Validates the client's settings, which must not repeat. Returns its maximum field section size, the only one
+/// that affects us.
 pub(super) fn read(mut payload: &[u8]) -> Result<Option<u64>, Code> {
     let (mut takes, mut seen) = (None, Vec::new());
     while !payload.is_empty() {

@@ -40,7 +40,7 @@ impl Drop for OpenStream {
     }
 }
 
-/// Serves a request in a task of its own.
+/// Serves a request in its own task.
 pub(super) fn start(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
     let open = OpenStream::new(Rc::clone(shared));
     tokio::task::spawn_local(async move { serve(&open.0, send, receive).await });
@@ -95,7 +95,8 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
     deliver(&timer, limits.body_timeout, &mut http3).await;
 }
 
-/// A stream lasts until its answer has arrived: a connection that ends takes with it what has not.
+/// A stream stays open until its response is acknowledged, because closing the connection discards unacknowledged
+/// data.
 async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     timer.set(timeout);
     if within(timer, http3.delivered()).await.is_none() {
@@ -103,7 +104,8 @@ async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     }
 }
 
-/// Serves a tunnel to its end. What was not ended in peace is cut (RFC 9220 §3), as is what came in the wrong place.
+/// Serves a tunnel until it ends. One that does not end cleanly is reset (RFC 9220 §3), as is one with misplaced
+/// frames.
 async fn switch(
     shared: &Shared,
     http3: &mut Http3<'_>,
@@ -134,7 +136,7 @@ fn fail(shared: &Shared, http3: &mut Http3<'_>, error: &ProxyError) {
     }
 }
 
-/// Why there is no request.
+/// Why no request could be read.
 enum Unread {
     Answer(u16, Reason),
     Reset(Code),
@@ -174,8 +176,8 @@ async fn read(shared: &Shared, receiving: &mut Receiving, scratch: &mut Scratch)
     Ok(section::finish(&mut scratch.request, ended, limits, nonce)?)
 }
 
-/// Whether no body follows. The end of a stream may come after the head, on its own; requests that have no body, by
-/// their method, wait for it, so that backends see them as what they are.
+/// Whether no body follows. The stream's FIN may arrive separately, after the head. Requests whose method normally
+/// has no body wait for it, so that backends see them as bodiless.
 async fn ends(receiving: &mut Receiving, head: &RequestHead) -> Result<bool, Broken> {
     let method = head.method();
     let bodiless = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)

@@ -1,4 +1,4 @@
-//! An endpoint that speaks HTTP/1.
+//! Upstream HTTP/1.
 
 use std::task::{Context, Poll, ready};
 
@@ -12,13 +12,13 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::upstream::Upstream;
 
-/// A connection that the exchange has for itself.
+/// A connection that one exchange uses exclusively.
 pub(in crate::exchange) struct Http1 {
     pub(in crate::exchange) upstream: Upstream,
     head_bytes: usize,
-    /// Bytes of the answer, its head included.
+    /// Bytes of the response, including its head.
     received: u64,
-    /// The connection over TLS has ended without a word.
+    /// The TLS connection ended without close_notify.
     cut: bool,
 }
 
@@ -27,19 +27,19 @@ impl Http1 {
         Http1 { upstream, head_bytes: limits.upstream_head_bytes.0, received: 0, cut: false }
     }
 
-    /// Whether nothing of the request can have reached the endpoint. What a failed write over TLS has sent of its
-    /// records is not known.
+    /// Whether no part of the request can have reached the endpoint. With TLS, it is unknown how much a failed
+    /// write has sent.
     fn unsent(&self, scratch: &Scratch) -> bool {
         scratch.outgoing.untouched() && !self.upstream.stream.is_tls()
     }
 
-    /// Reads more of the answer; false at the end of the connection.
+    /// Reads more of the response. False at the end of the connection.
     fn poll_fill(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<bool> {
         let filled = scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes);
         let filled = ready!(filled);
-        // Over TLS an end that was not announced may be an attacker's (RFC 9112 §9.8).
+        // With TLS, an unannounced close may be a truncation attack (RFC 9112 §9.8).
         self.cut |= filled.is_err() && self.upstream.stream.is_tls();
-        let read = filled.unwrap_or(0); // a reset is as much of an end as a close
+        let read = filled.unwrap_or(0); // a reset ends the connection just as a close does
         self.received += read as u64;
         Poll::Ready(read > 0)
     }
@@ -123,7 +123,7 @@ impl Endpoint for Http1 {
         self.received
     }
 
-    /// The endpoint must not take a part of a request for the whole, nor the kernel keep what was not taken.
+    /// A reset keeps the endpoint from taking a partial request as complete, and makes the kernel drop unsent data.
     fn abandon(self, request_sent: bool) {
         if !request_sent {
             self.upstream.stream.reset();

@@ -1,4 +1,4 @@
-//! An endpoint that speaks HTTP/2.
+//! Upstream HTTP/2.
 
 mod request;
 
@@ -22,24 +22,24 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::upstream::{self, LocalTarget, Place, UpstreamStream, UpstreamTunnel};
 
-/// A stream of a connection that exchanges share.
+/// A stream on a shared connection.
 pub(in crate::exchange) struct Http2 {
     place: Place,
     target: Rc<LocalTarget>,
-    /// Of an answer's head.
+    /// For the response head.
     limits: HeadLimits,
     stream: Option<SendStream<Bytes>>,
     sent: bool,
     answer: Answer,
-    /// Signs of life of the endpoint.
+    /// Increases whenever something is received.
     received: u64,
 }
 
 enum Answer {
-    /// Not asked for yet.
+    /// The request has not been sent.
     None,
     Head(ResponseFuture),
-    /// What came and waits for room at the client's side.
+    /// With the data that waits for room at the client.
     Body(RecvStream, Bytes),
 }
 
@@ -72,11 +72,11 @@ impl Http2 {
         upstream::failed(error, stage, self.received > 0, self.place.reused)
     }
 
-    /// A head as the relay takes it.
+    /// Converts a response head into the scratch.
     fn read(&self, parts: &Parts, ended: bool, scratch: &mut Scratch) -> Result<Framing, ProxyError> {
         let malformed = malformed(Stage::ReceiveAnswer);
         let status = parts.status.as_u16();
-        // HTTP/2 has no other protocol to switch to (RFC 9113 §8.6).
+        // HTTP/2 does not support 101 (RFC 9113 §8.6).
         if status == 101 || is_too_large(&parts.headers, self.limits) {
             return Err(malformed);
         }
@@ -95,7 +95,7 @@ impl Http2 {
     }
 }
 
-/// Whether fields are more, or more text, than a head of HTTP/1 may have: lines with their ends.
+/// Whether the headers would exceed the limits of an HTTP/1 head, counting separators and line ends.
 fn is_too_large(headers: &HeaderMap, limits: HeadLimits) -> bool {
     let lines = headers.iter().map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
     headers.len() > limits.fields || lines.sum::<usize>() > limits.block
@@ -112,7 +112,7 @@ impl Endpoint for Http2 {
         let stream = match &mut self.stream {
             Some(stream) => stream,
             None => {
-                // What follows the head of a tunnel is not the request's.
+                // The data after a tunnel's head is not a request body.
                 let tunnel = websocket::wants(request).is_some();
                 let ended = request.framing() == Framing::None;
                 let (answer, stream) =
@@ -126,7 +126,7 @@ impl Endpoint for Http2 {
         while frames.pending() > 0 {
             stream.reserve_capacity(frames.pending());
             while stream.capacity() == 0 {
-                // What became of the stream is heard with its answer.
+                // The stream's error is reported when the response is read.
                 let Some(Ok(_)) = ready!(stream.poll_capacity(cx)) else { return Poll::Ready(Ok(false)) };
             }
             let Some(data) = frames.take(stream.capacity()) else { break };
@@ -197,7 +197,7 @@ impl Endpoint for Http2 {
         let Answer::Body(body, held) = &mut self.answer else { return Poll::Pending };
         let data = held.split_to(room.min(held.len()));
         let passed = data.len();
-        // It fails only for more than was received.
+        // This only fails when more is released than was received.
         let _ = body.flow_control().release_capacity(passed);
         sink.write_shared(data)?;
         Poll::Ready(Ok(Passed::Data(passed)))
@@ -211,7 +211,7 @@ impl Endpoint for Http2 {
         self.received
     }
 
-    /// The endpoint is told to stop; that of an exchange which has ended it knows (RFC 9113 §8.1).
+    /// Cancels the stream. This has no effect if it has already ended (RFC 9113 §8.1).
     fn abandon(mut self, _: bool) {
         if let Some(stream) = &mut self.stream {
             stream.send_reset(Code::CANCEL);

@@ -1,4 +1,4 @@
-//! A request's body between the request and its copy: a slow copy is lost, and never slows the request.
+//! The body queue between a request and its mirror. A slow mirror is dropped and never slows the request.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -10,26 +10,26 @@ use portcullis_http1::Fields;
 
 use crate::budget::{Budget, Share};
 
-/// What a copy has not yet taken of the body.
+/// The part of the body that a mirror has not read yet.
 pub(super) struct Queue(RefCell<State>);
 
 struct State {
     waiting: VecDeque<Bytes>,
     share: Share,
-    /// What may wait, in bytes.
+    /// The most bytes that may be queued.
     limit: usize,
     trailers: Fields,
     ended: bool,
-    /// There is no rest: too much waited, or the request was given up.
+    /// The rest of the body will not come: the queue overflowed, or the request was cancelled.
     lost: bool,
     waker: Option<Waker>,
 }
 
-/// The end of a queue through which the request fills it. Dropped before the body's end, the copy is lost.
+/// The writing end of a queue. Dropping it before the end of the body cancels the mirror.
 pub(in crate::exchange) struct Tap(Rc<Queue>);
 
 impl Queue {
-    /// An empty one, whose request may have no body.
+    /// An empty queue, which has already ended if the request is `bodiless`.
     pub(super) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
             waiting: VecDeque::new(),
@@ -42,7 +42,7 @@ impl Queue {
         })))
     }
 
-    /// The next bytes, or that there are no more; none if the rest is lost.
+    /// The next bytes, `Some(None)` at the end, or `None` if the mirror was dropped.
     pub(super) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Option<Bytes>>> {
         let mut state = self.0.borrow_mut();
         if state.lost {
@@ -59,7 +59,7 @@ impl Queue {
         Poll::Pending
     }
 
-    /// Ready when the rest is lost.
+    /// Ready when the mirror was dropped.
     pub(super) fn poll_lost(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.borrow_mut();
         if state.lost {
@@ -69,7 +69,7 @@ impl Queue {
         Poll::Pending
     }
 
-    /// Whether everything has been taken.
+    /// Whether the whole body has been read.
     pub(super) fn is_taken(&self) -> bool {
         let state = self.0.borrow();
         state.ended && state.waiting.is_empty()
@@ -105,7 +105,7 @@ impl Tap {
         Tap(Rc::clone(queue))
     }
 
-    /// Bytes of the body.
+    /// Queues bytes of the body.
     pub(in crate::exchange) fn push(&self, data: &Bytes) {
         let mut state = self.0.0.borrow_mut();
         if state.lost || data.is_empty() {
@@ -119,7 +119,7 @@ impl Tap {
         state.wake();
     }
 
-    /// Its end.
+    /// Ends the body.
     pub(in crate::exchange) fn end(&self, trailers: &Fields) {
         let mut state = self.0.0.borrow_mut();
         state.trailers.clone_from(trailers);

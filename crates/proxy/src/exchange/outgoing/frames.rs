@@ -1,4 +1,4 @@
-//! A request's body on its way to an endpoint that speaks HTTP/2.
+//! A request body on its way to an HTTP/2 endpoint.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use portcullis_http1::Fields;
 
 use crate::http2;
 
-/// What of the body waits to be taken, and the trailers.
+/// The pending part of the body, and the trailers.
 #[derive(Default)]
 pub(in crate::exchange) struct Frames {
     waiting: VecDeque<Bytes>,
@@ -32,12 +32,12 @@ impl Frames {
         self.trailers = (!trailers.is_empty()).then(|| http2::headers(trailers, None));
     }
 
-    /// How many bytes wait.
+    /// The pending bytes.
     pub(in crate::exchange) fn pending(&self) -> usize {
         self.pending
     }
 
-    /// Takes the next bytes, no more than the endpoint has room for.
+    /// Takes the next bytes, at most `room`.
     pub(in crate::exchange) fn take(&mut self, room: usize) -> Option<Bytes> {
         let mut next = self.waiting.pop_front()?;
         if next.len() > room {
@@ -47,7 +47,7 @@ impl Frames {
         Some(next)
     }
 
-    /// The trailers, once everything else was taken.
+    /// The trailers, to be sent after all data.
     pub(in crate::exchange) fn trailers(&self) -> Option<&HeaderMap> {
         self.trailers.as_ref()
     }

@@ -1,4 +1,4 @@
-//! A request's body, kept to be sent once more.
+//! The replay buffer: a request body that is kept for retries.
 
 use std::rc::Rc;
 
@@ -7,17 +7,17 @@ use portcullis_http1::Fields;
 
 use crate::budget::{Budget, Share};
 
-/// The body from its beginning, while it may have to be sent again and is small enough.
+/// The body from its start, as long as it may be retried and fits the limit.
 pub(super) struct Kept {
     on: bool,
-    /// What is here is all there ever was.
+    /// No part of the body is missing.
     whole: bool,
     data: Vec<Bytes>,
     trailers: Fields,
     share: Share,
-    /// What one request may keep, in bytes, where nothing else is said.
+    /// The default limit per request, in bytes.
     limit: usize,
-    /// What this one may keep.
+    /// The limit for this request, in bytes.
     allowed: usize,
 }
 
@@ -27,18 +27,18 @@ impl Kept {
         Kept { on: false, whole: true, data, trailers, share: Share::of(budget), limit, allowed: limit }
     }
 
-    /// Nothing is kept of the next request, unless it is asked for.
+    /// Prepares for the next request, whose body is not kept by default.
     pub(super) fn reset(&mut self) {
         self.forget();
         (self.on, self.whole, self.allowed) = (false, true, self.limit);
     }
 
-    /// What comes from now on is kept.
+    /// Keeps the body from now on.
     pub(super) fn keep(&mut self) {
         self.on = true;
     }
 
-    /// What comes from now on is kept, up to this many bytes.
+    /// Keeps the body from now on, up to this many bytes.
     pub(super) fn keep_up_to(&mut self, bytes: usize) {
         (self.on, self.allowed) = (true, bytes);
     }
@@ -48,7 +48,7 @@ impl Kept {
         self.allowed.saturating_sub(self.share.held()).min(self.share.available())
     }
 
-    /// Whether what comes is kept.
+    /// Whether the body is being kept.
     pub(super) fn keeps(&self) -> bool {
         self.on && self.whole
     }
@@ -70,7 +70,7 @@ impl Kept {
         }
     }
 
-    /// Nothing will be sent again, or cannot be.
+    /// Drops the body, which will not or cannot be replayed.
     pub(super) fn forget(&mut self) {
         self.whole = false;
         self.data = Vec::new();
@@ -78,7 +78,7 @@ impl Kept {
         self.share.shrink(self.share.held());
     }
 
-    /// The body so far, if it is here.
+    /// The body so far, if it is complete.
     pub(super) fn body(&self) -> Option<(&[Bytes], &Fields)> {
         self.keeps().then_some((&*self.data, &self.trailers))
     }
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_asked_for_and_fits_is_kept() {
+    fn a_body_is_kept_only_while_it_fits() {
         let mut kept = Kept::new(&Budget::new(100), 6);
         kept.keep();
         kept.push(Bytes::from_static(b"abc"));

@@ -16,7 +16,7 @@ use crate::exchange::Downstream as _;
 /// Both directions of a stream, as bytes.
 pub(in super::super) struct Tunnel<'h, 's> {
     http3: &'h mut Http3<'s>,
-    /// What came and was not read.
+    /// Data that was received and not yet read.
     held: Bytes,
 }
 
@@ -25,7 +25,7 @@ fn broken() -> io::Error {
 }
 
 impl<'h, 's> Tunnel<'h, 's> {
-    /// None if the client has sent what is no tunnel's already.
+    /// `None` if the client has already sent frames that a tunnel does not allow.
     pub(in super::super) fn begin(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiving.become_tunnel() {
             Ok(()) => Some(Tunnel { http3, held: Bytes::new() }),
@@ -77,7 +77,7 @@ impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let http3 = &mut self.get_mut().http3;
         ready!(http3.poll_out(cx)).map_err(|_| broken())?;
-        // Who stops reading says it here, which nothing else would tell.
+        // Nothing else would report that the client has stopped reading.
         match http3.poll_gone(cx) {
             Poll::Ready(_) => Poll::Ready(Err(broken())),
             Poll::Pending => Poll::Ready(Ok(())),

@@ -1,9 +1,9 @@
-//! The Huffman code of HPACK and QPACK (RFC 7541 §5.2, Appendix B), read.
+//! A decoder for the Huffman code of HPACK and QPACK (RFC 7541 §5.2, Appendix B).
 
 use std::sync::LazyLock;
 
-/// How long each byte's code is, in bits, and that of the end, which is never sent. The code is canonical: codes of one
-/// length are consecutive, in the order of the bytes, and follow those that are shorter.
+/// The code length of each byte and of EOS, in bits. The code is canonical: codes of one length are consecutive, in
+/// byte order, and follow the shorter ones.
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28,
     28, 28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6,
@@ -24,7 +24,7 @@ const LONGEST: usize = 30;
 #[derive(Clone, Debug, Default)]
 struct Group {
     first: u32,
-    /// What they stand for; 256 is the end.
+    /// Their symbols; 256 is EOS.
     symbols: Vec<u16>,
 }
 
@@ -55,7 +55,7 @@ pub(super) fn decode(coded: &[u8], into: &mut Vec<u8>) -> Option<()> {
             }
         }
     }
-    // What is left is the beginning of the end's code, all ones, and less than a byte.
+    // The padding must be a prefix of EOS (all ones) and shorter than a byte.
     (length < 8 && code == (1 << length) - 1).then_some(())
 }
 
@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(decoded(&[]).as_deref(), Some(""));
     }
 
-    /// RFC 7541 §5.2: padding is shorter than a byte and all ones, and the end is not sent.
+    /// RFC 7541 §5.2: padding is shorter than a byte and all ones, and EOS is never sent.
     #[test]
     fn other_padding_is_malformed() {
         assert_eq!(decoded(&[0x64, 0x02, 0xff]), None, "a byte of padding");

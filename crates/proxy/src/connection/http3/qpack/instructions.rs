@@ -1,22 +1,23 @@
-//! What the streams of QPACK may carry where there is no dynamic table (RFC 9204 §4.3, §4.4).
+//! The QPACK instructions that are valid without a dynamic table (RFC 9204 §4.3, §4.4).
 
 use super::Error;
 
-/// With this an encoder sets the capacity that it has anyway, none (RFC 9204 §4.3.1).
+/// Set Dynamic Table Capacity to 0, which it already is (RFC 9204 §4.3.1).
 const NO_CAPACITY: u8 = 0x20;
 
-/// How many bytes an integer goes on for, at most.
+/// The most continuation bytes of an integer.
 const LONGEST: u8 = 9;
 
-/// Reads a client's encoder, which has nothing to say without a table.
+/// Validates the client's encoder stream, which has nothing else to send without a table.
 pub(in super::super) fn of_encoder(bytes: &[u8]) -> Result<(), Error> {
     if bytes.iter().all(|byte| *byte == NO_CAPACITY) { Ok(()) } else { Err(Error::Malformed) }
 }
 
-/// Reads a client's decoder. It may say that a stream was given up (RFC 9204 §4.4.2); there is nothing to acknowledge.
+/// Validates the client's decoder stream. Only Stream Cancellation is valid (RFC 9204 §4.4.2), since there is
+/// nothing to acknowledge.
 #[derive(Default)]
 pub(in super::super) struct OfDecoder {
-    /// How many bytes of an integer may still come, within one.
+    /// Inside an integer, how many continuation bytes may still follow.
     within: Option<u8>,
 }
 
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_encoder_has_nothing_to_say() {
+    fn an_encoder_may_only_set_a_capacity_of_zero() {
         assert_eq!(of_encoder(&[0x20, 0x20]), Ok(()));
         for instruction in [0x21, 0x3f, 0x80, 0x40, 0x00] {
             assert_eq!(of_encoder(&[instruction]), Err(Error::Malformed), "{instruction:x}");
@@ -47,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decoder_may_give_up_streams_however_its_bytes_are_cut() {
+    fn a_decoder_may_cancel_streams_however_its_bytes_are_split() {
         let given_up = [0x40, 0x44, 0x7f, 0x81, 0x01, 0x7e, 0x7f, 0x00];
         for cut in 1..=given_up.len() {
             let mut decoder = OfDecoder::default();

@@ -19,7 +19,7 @@ impl<'s> Reader<'s> {
         self.rest.is_empty()
     }
 
-    /// The next byte, which stays; 0 at the end.
+    /// Peeks at the next byte; 0 at the end.
     pub(super) fn first(&self) -> u8 {
         self.rest.first().copied().unwrap_or_default()
     }
@@ -30,7 +30,7 @@ impl<'s> Reader<'s> {
         Ok(*first)
     }
 
-    /// An integer in the low bits of a byte and what follows; and the byte.
+    /// Reads an integer with a prefix of `bits` bits. Also returns its first byte.
     pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), Error> {
         let first = self.byte()?;
         let mask = u8::MAX >> (8 - bits);
@@ -62,7 +62,7 @@ impl<'s> Reader<'s> {
     }
 }
 
-/// Writes an integer into the low bits of a byte, the others of which are given, and what follows.
+/// Writes an integer with a prefix of `bits` bits. `high` holds the other bits of the first byte.
 pub(super) fn write(into: &mut Vec<u8>, high: u8, bits: u8, value: usize) {
     let mask = usize::from(u8::MAX >> (8 - bits));
     let low = |value: usize| u8::try_from(value & 0xff).unwrap_or_default();

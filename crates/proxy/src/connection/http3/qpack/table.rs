@@ -1,4 +1,4 @@
-//! The static table (RFC 9204 Appendix A), and fields written by it.
+//! The static table (RFC 9204 Appendix A), and field encoding with it.
 
 use std::sync::LazyLock;
 

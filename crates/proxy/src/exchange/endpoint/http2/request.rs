@@ -1,4 +1,4 @@
-//! A request's head as `h2` sends it.
+//! Converts a request head for `h2`.
 
 use bytes::{Bytes, BytesMut};
 use h2::ext::Protocol;
@@ -13,7 +13,7 @@ use crate::http2;
 use crate::reason::Reason;
 use crate::upstream::Target;
 
-/// The head. The target's address stands in where the request names no host.
+/// The target's address is used if the request has no host.
 pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, ProxyError> {
     let invalid = ProxyError::upstream(Stage::SendRequest, Replay::Never, Reason::BadRequest);
     let mut request = Request::new(());
@@ -28,7 +28,7 @@ pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, P
     let mut headers = http2::headers(&head.fields, Some(Known::Host));
     headers.remove(CONTENT_LENGTH);
     if tunnel.is_some() {
-        headers.remove(SEC_WEBSOCKET_KEY); // RFC 8441 §5: a stream has no use for it
+        headers.remove(SEC_WEBSOCKET_KEY); // RFC 8441 §5: HTTP/2 does not use it
     }
     if let Framing::Length(length) = head.framing() {
         headers.insert(CONTENT_LENGTH, length.into());
@@ -40,7 +40,7 @@ pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, P
     Ok(request)
 }
 
-/// Host, as the filters left it, has become `:authority` (RFC 9113 §8.3.1).
+/// Host, as modified by the filters, becomes `:authority` (RFC 9113 §8.3.1).
 fn uri(head: &RequestHead, target: &Target) -> Option<Uri> {
     let host = head.fields.known_value(Known::Host).filter(|host| !host.is_empty());
     let host = Bytes::copy_from_slice(host.unwrap_or(target.label.as_bytes()));
