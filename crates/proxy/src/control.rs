@@ -48,7 +48,7 @@ struct State {
 impl State {
     /// Has the workers look at what is new.
     fn refresh(&mut self) {
-        let settled = self.builder.take_settled();
+        let settled = self.builder.take_updated();
         self.workers.iter().for_each(|worker| worker.tell(Command::Refresh(Arc::clone(&settled))));
     }
 }
@@ -104,7 +104,7 @@ impl Control {
     pub(crate) fn apply(&self, model: &Arc<Model>) {
         let mut state = self.state();
         let config = state.builder.build(Arc::clone(model));
-        self.shared.logs.open(config.samples(model));
+        self.shared.logs.open(config.representatives(model));
         let gone: Vec<BindAddress> = state
             .bindings
             .iter()

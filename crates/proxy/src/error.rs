@@ -33,8 +33,8 @@ pub(crate) enum Stage {
     Route,
     Connect,
     SendRequest,
-    ReceiveAnswer,
-    RelayAnswer,
+    ReceiveResponse,
+    RelayResponse,
 }
 
 /// Whether the request may be sent again.
@@ -81,14 +81,14 @@ impl ProxyError {
     }
 
     /// Whether the client is at fault: it violated the protocol, or cancelled its request.
-    pub(crate) const fn is_the_clients(&self) -> bool {
+    pub(crate) const fn is_client_fault(&self) -> bool {
         matches!(self.source_of_fault, Source::Downstream)
     }
 
     /// Whether it counts against the endpoint's health: connecting failed, or the connection ended without a
     /// response. Any response, even a refusal, shows that the endpoint is alive. A timeout may just be a slow
     /// request, and a reused connection may be closed at any time.
-    pub(crate) const fn is_the_endpoints(&self) -> bool {
+    pub(crate) const fn is_endpoint_failure(&self) -> bool {
         match self.stage {
             Stage::Connect => matches!(
                 self.reason,
@@ -100,7 +100,7 @@ impl ProxyError {
                     | Reason::UpstreamCertificate
                     | Reason::UpstreamProtocol
             ),
-            Stage::ReceiveAnswer => {
+            Stage::ReceiveResponse => {
                 let unanswered = matches!(self.replay, Replay::Never) && self.code.is_none();
                 unanswered && matches!(self.reason, Reason::UpstreamReset)
             }
@@ -152,13 +152,13 @@ impl fmt::Display for Source {
 impl fmt::Display for Stage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Stage::ReceiveHead => "while its request's head was read",
-            Stage::ReceiveBody => "while its request's body was read",
-            Stage::Route => "when the request was routed",
-            Stage::Connect => "while it was connected to",
-            Stage::SendRequest => "while the request was sent",
-            Stage::ReceiveAnswer => "while its answer was awaited",
-            Stage::RelayAnswer => "while the answer was relayed",
+            Stage::ReceiveHead => "while reading the request head",
+            Stage::ReceiveBody => "while reading the request body",
+            Stage::Route => "while routing",
+            Stage::Connect => "while connecting",
+            Stage::SendRequest => "while sending the request",
+            Stage::ReceiveResponse => "while waiting for the response",
+            Stage::RelayResponse => "while relaying the response",
         })
     }
 }

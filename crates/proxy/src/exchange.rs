@@ -36,7 +36,7 @@ use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::{CompiledAction, CompiledTarget, Refusal};
+use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{Record, Seen, Summary};
 use crate::timer::Timer;
@@ -49,11 +49,11 @@ pub(crate) trait Downstream {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>>;
 
     /// Ready when the client has disconnected. Polled while the request waits for the endpoint.
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError>;
 
     /// Whether nothing more is read from the client, so that a disconnect would not wake this task.
     /// [`poll_disconnected`](Downstream::poll_disconnected) must then be called periodically.
-    fn is_deaf(&self) -> bool;
+    fn reads_paused(&self) -> bool;
 
     /// Sends a 1xx response.
     fn interim(&mut self, head: &ResponseHead);
@@ -99,13 +99,13 @@ pub(crate) fn has_body(method: Method, status: u16) -> bool {
 /// How an exchange ended.
 pub(crate) enum Ended {
     /// With a response.
-    Answered,
+    Responded,
     /// With a 101: both connections now form a tunnel. The buffer holds what the endpoint has already sent.
     Switched(UpstreamStream, InBuf),
 }
 
 /// The connection and configuration that an exchange runs with.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct ConnectionContext<'a> {
     pub(crate) worker: &'a Rc<Worker>,
     pub(crate) timer: &'a Timer,
     pub(crate) client: &'a Client,
@@ -115,16 +115,16 @@ pub(crate) struct Surroundings<'a> {
 /// Handles a request. On an error, an error response has been sent unless a response had already started; in that
 /// case the caller must reset the connection or stream.
 pub(crate) async fn run<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
 ) -> Result<Ended, ProxyError> {
-    if around.worker.shared.access_log.is_some() {
+    if ctx.worker.shared.access_log.is_some() {
         record.summary = Some(Summary::of(&scratch.request));
     }
     let filters = &mut RequestFilters::default();
-    match handle(around, scratch, down, record, filters).await {
+    match handle(ctx, scratch, down, record, filters).await {
         Ok(ended) => Ok(ended),
         Err(failure) => {
             record.reason = failure.error.reason;
@@ -133,8 +133,7 @@ pub(crate) async fn run<D: Downstream>(
                 let local = filters
                     .take_response()
                     .unwrap_or(Local::Error { status: failure.status, reason: error.reason });
-                error =
-                    send_local(around, scratch, down, record, filters, local).await.err().unwrap_or(error);
+                error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
             }
             if !down.begun() {
                 record.status = 0; // no response was sent after all
@@ -145,64 +144,63 @@ pub(crate) async fn run<D: Downstream>(
 }
 
 /// An error, and the status to respond with.
-pub(crate) struct Failed {
+pub(crate) struct RequestError {
     error: ProxyError,
     status: u16,
 }
 
-impl From<ProxyError> for Failed {
-    fn from(error: ProxyError) -> Failed {
-        Failed { status: error.status(), error }
+impl From<ProxyError> for RequestError {
+    fn from(error: ProxyError) -> RequestError {
+        RequestError { status: error.status(), error }
     }
 }
 
-impl From<&Refusal> for Failed {
-    fn from(refusal: &Refusal) -> Failed {
-        Failed { status: refusal.status, error: ProxyError::configuration(refusal.reason) }
+impl From<&DirectResponse> for RequestError {
+    fn from(response: &DirectResponse) -> RequestError {
+        RequestError { status: response.status, error: ProxyError::configuration(response.reason) }
     }
 }
 
 async fn handle<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-) -> Result<Ended, Failed> {
-    identity::settle(around, &mut scratch.request, record);
-    if let Some(logs) = around.served.and_then(|served| served.logs.as_ref()) {
-        record.seen = Some(Box::new(Seen::of(logs, &scratch.request, around.client, around.worker)));
+) -> Result<Ended, RequestError> {
+    identity::set_forwarding_headers(ctx, &mut scratch.request, record);
+    if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
+        record.seen = Some(Box::new(Seen::of(logs, &scratch.request, ctx.client, ctx.worker)));
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
-    if let Some(bound) = listener_chain(around, scratch, record)? {
+    if let Some(bound) = listener_chain(ctx, scratch, record)? {
         let hooks = RequestHooks { bound, request_timeout: None, is_preflight: false };
-        if !Box::pin(run_request_hooks(around, scratch, down, record, filters, hooks)).await? {
-            return Ok(Ended::Answered);
+        if !Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await? {
+            return Ok(Ended::Responded);
         }
     }
-    let route::Routed { entry, prefix_len, preflight } = route::route(around, &mut scratch.request, record)?;
-    let CompiledRule { treatment, action } = entry.compiled();
-    if let Some(bound) = treatment.filters.request_hooks() {
-        let hooks =
-            RequestHooks { bound, request_timeout: treatment.request_timeout, is_preflight: preflight };
-        if !Box::pin(run_request_hooks(around, scratch, down, record, filters, hooks)).await? {
-            return Ok(Ended::Answered);
+    let route::RouteMatch { entry, prefix_len, preflight } = route::route(ctx, &mut scratch.request, record)?;
+    let CompiledRule { policy, action } = entry.compiled();
+    if let Some(bound) = policy.filters.request_hooks() {
+        let hooks = RequestHooks { bound, request_timeout: policy.request_timeout, is_preflight: preflight };
+        if !Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await? {
+            return Ok(Ended::Responded);
         }
     }
     match action {
-        CompiledAction::Fail(refusal) => Err(refusal.into()),
+        CompiledAction::Fail(response) => Err(response.into()),
         CompiledAction::Redirect(redirect) => {
-            let local = Local::Redirect { redirect, prefix_len, router: treatment.filters.router() };
-            send_local(around, scratch, down, record, filters, local).await?;
-            Ok(Ended::Answered)
+            let local = Local::Redirect { redirect, prefix_len, router: policy.filters.router() };
+            send_local(ctx, scratch, down, record, filters, local).await?;
+            Ok(Ended::Responded)
         }
-        CompiledAction::Forward(shares) => {
-            let backend = shares.pinned(&around.client.pinned).or_else(|| shares.next(around.worker.index));
+        CompiledAction::Forward(backends) => {
+            let backend = backends.pinned(&ctx.client.pinned).or_else(|| backends.next(ctx.worker.index));
             let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
-            if let (Some(bound), CompiledTarget::Cluster(_)) = (treatment.filters.chain(), &backend.target) {
-                mirror::begin(around, scratch, bound, prefix_len);
+            if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
+                mirror::begin(ctx, scratch, bound, prefix_len);
             }
-            forward::forward(around, scratch, down, record, filters, (treatment, backend), prefix_len).await
+            forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await
         }
     }
 }
@@ -212,17 +210,17 @@ async fn handle<D: Downstream>(
 /// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the result. They
 /// cannot change the host, so the listener stays the same.
 fn listener_chain<'s>(
-    around: &Surroundings<'s>,
+    ctx: &ConnectionContext<'s>,
     scratch: &mut Scratch,
     record: &mut Record,
-) -> Result<Option<&'s BoundChain>, Failed> {
-    let Some(served) = around.served.filter(|served| !served.listener_filters.is_empty()) else {
+) -> Result<Option<&'s BoundChain>, RequestError> {
+    let Some(served) = ctx.served.filter(|served| !served.listener_filters.is_empty()) else {
         return Ok(None);
     };
-    let listener = route::enter(around, &mut scratch.request, record)?;
+    let listener = route::find_listener(ctx, &mut scratch.request, record)?;
     match served.listener_filters.of(listener) {
         None => Ok(None),
         Some(Ok(filters)) => Ok(filters.request_hooks()),
-        Some(Err(refusal)) => Err(refusal.into()),
+        Some(Err(response)) => Err(response.into()),
     }
 }

@@ -5,8 +5,8 @@ mod clusters;
 mod collectors;
 mod filters;
 mod l4;
+mod representatives;
 pub(crate) mod rule;
-mod samples;
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(crate) struct Config {
 
 impl Config {
     /// Listeners that together cover all access logs of a model, in its order.
-    pub(crate) fn samples<'c>(
+    pub(crate) fn representatives<'c>(
         &'c self,
         model: &'c Model,
     ) -> impl Iterator<Item = &'c Arc<portcullis_model::Listener>> {
@@ -40,7 +40,7 @@ impl Config {
             .ports
             .keys()
             .filter_map(|address| self.ports.get(address))
-            .flat_map(|port| &port.samples.listeners)
+            .flat_map(|port| &port.representatives.listeners)
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct ServedPort {
     /// Some listener serves plaintext HTTP.
     pub(crate) clear: bool,
     /// One representative listener of each kind.
-    samples: Port,
+    representatives: Port,
 }
 
 /// A listener's table with compiled rules.

@@ -33,18 +33,18 @@ impl QueryChanges {
         };
         for (name, value) in &self.set {
             let mut new = Some(format!("{}={}", escaped(name, "="), escaped(value, "")));
-            parts.retain_mut(|part| match is_called(part, name) {
+            parts.retain_mut(|part| match has_name(part, name) {
                 true => new.take().map(|new| *part = new).is_some(),
                 false => true,
             });
             parts.extend(new);
         }
-        parts.retain(|part| !self.removed.iter().any(|name| is_called(part, name)));
+        parts.retain(|part| !self.removed.iter().any(|name| has_name(part, name)));
         parts.join("&")
     }
 }
 
-fn is_called(part: &str, name: &str) -> bool {
+fn has_name(part: &str, name: &str) -> bool {
     let raw = part.split_once('=').map_or(part, |(raw, _)| raw);
     decoded(raw).eq(decoded(name))
 }

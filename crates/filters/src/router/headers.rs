@@ -29,7 +29,7 @@ impl HeaderOps {
             match op {
                 HeaderOp::Set(name, value) => fields.set(name.as_str().as_bytes(), value.as_bytes()),
                 HeaderOp::Add(name, value) => {
-                    HeaderAction::Join.apply(fields, name.as_str().as_bytes(), value.as_bytes())
+                    HeaderAction::Join.apply(fields, name.as_str().as_bytes(), value.as_bytes());
                 }
                 HeaderOp::Remove(name) => {
                     fields.remove(name.as_str().as_bytes());

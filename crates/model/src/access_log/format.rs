@@ -32,11 +32,11 @@ pub enum Part {
 pub enum FormatError {
     /// A `%` does not start a valid operator.
     #[error(
-        "{0:?} is no command operator: it is %NAME%, %NAME(ARGUMENT)% or %NAME(ARGUMENT):LENGTH%, and %% is a percent sign"
+        "{0:?} is not a command operator: expected %NAME%, %NAME(ARGUMENT)% or %NAME(ARGUMENT):LENGTH%, and %% is a percent sign"
     )]
     Malformed(String),
     /// There is no such operator.
-    #[error("%{0}% is no command operator")]
+    #[error("%{0}% is not a command operator")]
     Unknown(String),
     /// A required argument is missing.
     #[error("%{0}% needs an argument in parentheses")]
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_operator() {
         let error = |text| FormatString::new(text).unwrap_err().to_string();
-        assert_eq!(error("%NO_SUCH%"), "%NO_SUCH% is no command operator");
+        assert_eq!(error("%NO_SUCH%"), "%NO_SUCH% is not a command operator");
         assert_eq!(error("%REQ%"), "%REQ% needs an argument in parentheses");
         assert_eq!(error("%DURATION(x)%"), "%DURATION% takes no argument");
         for text in ["50%", "%protocol%", "%REQ(a)", "%REQ(a):x%", "%REQ(a):%"] {

@@ -29,28 +29,28 @@ macro_rules! from_text {
 
 from_text! {
     HostPattern: |text| Ok(if text == "*" { HostPattern::Any } else { HostPattern::parse(text) });
-    Hostname: |text| Hostname::new(text).ok_or_else(|| no("hostname", text));
-    HeaderName: |text| HeaderName::new(text).ok_or_else(|| no("header name", text));
-    ReplacementPath: |text| ReplacementPath::new(text).ok_or_else(|| no("path", text));
-    OriginPattern: |text| OriginPattern::new(text).ok_or_else(|| no("origin", text));
+    Hostname: |text| Hostname::new(text).ok_or_else(|| invalid("hostname", text));
+    HeaderName: |text| HeaderName::new(text).ok_or_else(|| invalid("header name", text));
+    ReplacementPath: |text| ReplacementPath::new(text).ok_or_else(|| invalid("path", text));
+    OriginPattern: |text| OriginPattern::new(text).ok_or_else(|| invalid("origin", text));
     Pattern: |text| Pattern::new(text).map_err(|error| error.to_string());
     FormatString: |text| FormatString::new(text).map_err(|error| error.to_string());
-    Origin: |text| Origin::parse(text).ok_or_else(|| no("object", text));
-    EndpointsKey: |text| EndpointsKey::parse(text).ok_or_else(|| no("backend", text));
-    ClusterKey: |text| ClusterKey::parse(text).ok_or_else(|| no("cluster", text));
-    Transport: |text| one_of(&[Transport::Tcp, Transport::Udp], text).ok_or_else(|| no("transport", text));
-    LogSubject: |text| one_of(&SUBJECTS, text).ok_or_else(|| no("subject of a log", text));
-    Alpn: |text| Alpn::parse(text).ok_or_else(|| no("application protocol", text));
-    CipherSuite: |text| CipherSuite::parse(text).ok_or_else(|| no("cipher suite", text));
-    Curve: |text| Curve::parse(text).ok_or_else(|| no("group", text));
-    SignatureScheme: |text| SignatureScheme::parse(text).ok_or_else(|| no("signature scheme", text));
+    Origin: |text| Origin::parse(text).ok_or_else(|| invalid("object", text));
+    EndpointsKey: |text| EndpointsKey::parse(text).ok_or_else(|| invalid("backend", text));
+    ClusterKey: |text| ClusterKey::parse(text).ok_or_else(|| invalid("cluster", text));
+    Transport: |text| one_of(&[Transport::Tcp, Transport::Udp], text).ok_or_else(|| invalid("transport", text));
+    LogSubject: |text| one_of(&SUBJECTS, text).ok_or_else(|| invalid("log subject", text));
+    Alpn: |text| Alpn::parse(text).ok_or_else(|| invalid("application protocol", text));
+    CipherSuite: |text| CipherSuite::parse(text).ok_or_else(|| invalid("cipher suite", text));
+    Curve: |text| Curve::parse(text).ok_or_else(|| invalid("group", text));
+    SignatureScheme: |text| SignatureScheme::parse(text).ok_or_else(|| invalid("signature scheme", text));
 }
 
 const SUBJECTS: [LogSubject; 4] =
     [LogSubject::Everything, LogSubject::Connections, LogSubject::Requests, LogSubject::Attempts];
 
-fn no(what: &str, text: &str) -> String {
-    format!("{text:?} is no {what} that is known here")
+fn invalid(what: &str, text: &str) -> String {
+    format!("{text:?} is not a valid {what}")
 }
 
 /// The value that is displayed as `text`.
@@ -136,11 +136,13 @@ impl<'de> Deserialize<'de> for EndpointAddress {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<EndpointAddress, D::Error> {
         match Address::deserialize(from)? {
             Address::Socket(text) => {
-                let address = text.parse::<SocketAddr>().map_err(|_| Error::custom(no("address", &text)))?;
+                let address =
+                    text.parse::<SocketAddr>().map_err(|_| Error::custom(invalid("address", &text)))?;
                 Ok(EndpointAddress::Socket(address))
             }
             Address::Name(text, port) => {
-                let hostname = Hostname::new(&text).ok_or_else(|| Error::custom(no("hostname", &text)))?;
+                let hostname =
+                    Hostname::new(&text).ok_or_else(|| Error::custom(invalid("hostname", &text)))?;
                 Ok(EndpointAddress::Name { hostname, port })
             }
             Address::Unix(path) => Ok(EndpointAddress::Unix(Arc::from(&*path))),

@@ -48,6 +48,6 @@ impl<'de> Deserialize<'de> for Milliseconds {
         let text = String::deserialize(from)?;
         let number = text.strip_suffix("ms").and_then(|number| number.parse().ok());
         let duration = number.map(|number| Milliseconds(Duration::from_millis(number)));
-        duration.ok_or_else(|| de::Error::custom(format_args!("{text:?} is no number of milliseconds")))
+        duration.ok_or_else(|| de::Error::custom(format_args!("{text:?} is not a number of milliseconds")))
     }
 }

@@ -13,7 +13,7 @@ use self::head::Next;
 use super::{Connection, http2, linger};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
-use crate::exchange::{Downstream, Ended, Surroundings, run};
+use crate::exchange::{ConnectionContext, Downstream, Ended, run};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::stream::Stream;
@@ -23,11 +23,11 @@ use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
 /// Used in place of "no idle timeout": the connection still needs a timer, to be woken when the proxy drains.
-pub(super) const LONG: Duration = Duration::from_secs(100 * 24 * 3600);
+pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 
 /// The largest body that is assumed to be sent at once, in bytes. With a larger one, a client that sends more data
 /// after all would lose the rest to a TCP reset.
-const SENT_AT_ONCE: u64 = 2048;
+const SMALL_BODY_BYTES: u64 = 2048;
 
 /// Serves a connection until it ends. With `or_http2`, it may turn out to be HTTP/2.
 pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, or_http2: bool) {
@@ -39,8 +39,8 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
             Next::Http2(prefix) => {
                 return http2::serve(connection, http1.into_stream(), prefix).await;
             }
-            Next::Refused(refused) => {
-                refuse(&connection, &mut http1, refused).await;
+            Next::Rejected(rejection) => {
+                reject(&connection, &mut http1, rejection).await;
                 return linger::close(http1.into_stream(), &connection).await;
             }
             Next::End => return,
@@ -57,9 +57,9 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         }
         log(&connection, &record);
         if !http1.ended() {
-            return http1.cut();
+            return http1.abort();
         }
-        if is_last && record.sent <= SENT_AT_ONCE && http1.is_quiet() {
+        if is_last && record.sent <= SMALL_BODY_BYTES && http1.is_quiet() {
             return; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
         if !http1.persists() {
@@ -80,8 +80,8 @@ async fn exchange(
     if served.is_none() || client.is_leaving() {
         http1.close(); // the port is gone or the client is no longer admitted
     }
-    let around = Surroundings { worker, timer, client, served };
-    run(&around, scratch, http1, record).await
+    let ctx = ConnectionContext { worker, timer, client, served };
+    run(&ctx, scratch, http1, record).await
 }
 
 fn log(connection: &Connection, record: &Record) {
@@ -89,14 +89,14 @@ fn log(connection: &Connection, record: &Record) {
 }
 
 /// Responds to an invalid request. The connection cannot be used afterwards.
-async fn refuse(connection: &Connection, http1: &mut Http1, refused: head::Refused) {
+async fn reject(connection: &Connection, http1: &mut Http1, rejection: head::Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
-    (record.status, record.reason) = (refused.status, refused.reason);
+    (record.status, record.reason) = (rejection.status, rejection.reason);
     record.unread(connection.worker.config().port(&connection.address));
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();
-    response.start(Version::Http11, refused.status);
+    response.start(Version::Http11, rejection.status);
     response.fields.push(b"date", http_date().as_bytes());
     let begun = http1.begin(&response, Framing::Length(0), false);
     if begun.and_then(|()| http1.end(None)).is_ok() {

@@ -20,12 +20,12 @@ use portcullis_model::BindAddress;
 
 use self::batch::Batched;
 use self::downstream::Http2;
-use self::guard::{Guard, Seen};
-use super::http1::LONG;
-use super::resets::Resets;
+use self::guard::{FloodGuard, FrameStats};
+use super::http1::NO_TIMEOUT;
+use super::resets::ResetCounter;
 use super::{Connection, PREFACE, linger};
 use crate::buffers::InBuf;
-use crate::exchange::{Client, Ended, Surroundings, run};
+use crate::exchange::{Client, ConnectionContext, Ended, run};
 use crate::http2::Pulse;
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -45,24 +45,24 @@ struct Shared {
     client: Client,
     address: BindAddress,
     streams: Cell<usize>,
-    resets: RefCell<Resets>,
+    resets: RefCell<ResetCounter>,
 }
 
 /// The state of a connection.
-struct Running {
-    h2: h2::server::Connection<Guard<Prefixed<Batched>>, Bytes>,
-    seen: Rc<Seen>,
+struct Driver {
+    h2: h2::server::Connection<FloodGuard<Prefixed<Batched>>, Bytes>,
+    stats: Rc<FrameStats>,
     shared: Rc<Shared>,
     timer: Timer,
     pulse: Option<Pulse>,
     /// A graceful GOAWAY was sent.
-    leaving: bool,
+    draining: bool,
     /// A GOAWAY with an error was sent.
     ending: bool,
     /// The connection ended gracefully.
-    parted: bool,
+    closed_gracefully: bool,
     /// What the timer was set for, and when.
-    waits_as: Option<Waiting>,
+    timer_state: Option<Waiting>,
     since: Instant,
 }
 
@@ -74,7 +74,7 @@ enum Waiting {
     /// That of a connection without streams.
     Idle,
     /// The same after a graceful GOAWAY.
-    Leaving,
+    Draining,
     /// None: streams have their own timeouts.
     Streams,
 }
@@ -85,38 +85,38 @@ pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> 
     // Boxed, so that an idle connection does not hold the handshake's state.
     let opening = Box::pin(open(connection, Prefixed::new(prefix, stream.clone())));
     async move {
-        let Some(mut running) = opening.await else { return };
-        poll_fn(|cx| stream.turn(cx, |cx| running.poll(cx))).await;
-        if running.parted {
-            Box::pin(linger::outwait(stream, &running.shared.worker, &running.timer)).await;
+        let Some(mut driver) = opening.await else { return };
+        poll_fn(|cx| stream.turn(cx, |cx| driver.poll(cx))).await;
+        if driver.closed_gracefully {
+            Box::pin(linger::wait_for_close(stream, &driver.shared.worker, &driver.timer)).await;
         }
     }
 }
 
 /// Exchanges the prefaces. A failure is counted by its reason.
-async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<Running>> {
+async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<Driver>> {
     let Connection { worker, client, address, timer } = connection;
     let limits = &worker.shared.options.limits;
-    let guard = Guard::new(stream, PREFACE.len(), limits.h2_control_frames);
-    let seen = guard.seen();
+    let guard = FloodGuard::new(stream, PREFACE.len(), limits.h2_control_frames);
+    let stats = guard.stats();
     let handshake = builder(limits).handshake(guard);
     let opened = within(&timer, handshake).await.ok_or(Reason::ClientTimeout);
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
     let pulse = Pulse::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.another());
-    let resets = RefCell::new(Resets::new(worker.shared.options.limits.h2_resets));
+    let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
     let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
-    Some(Box::new(Running {
+    Some(Box::new(Driver {
         h2,
-        seen,
+        stats,
         shared,
         timer,
         pulse,
-        leaving: false,
+        draining: false,
         ending: false,
-        parted: false,
-        waits_as: None,
+        closed_gracefully: false,
+        timer_state: None,
         since: Instant::now(),
     }))
 }
@@ -141,11 +141,11 @@ fn builder(limits: &Limits) -> Builder {
     builder
 }
 
-impl Running {
+impl Driver {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let worker = &self.shared.worker;
         if worker.draining() || self.shared.client.is_leaving() {
-            self.leave();
+            self.start_draining();
         }
         loop {
             match self.h2.poll_accept(cx) {
@@ -157,14 +157,14 @@ impl Running {
                     return Poll::Ready(());
                 }
                 Poll::Ready(None) => {
-                    self.parted = !self.ending;
+                    self.closed_gracefully = !self.ending;
                     return Poll::Ready(());
                 }
                 Poll::Pending => break,
             }
-            self.bound();
+            self.enforce_limits();
         }
-        self.bound();
+        self.enforce_limits();
         if self.poll_alive(cx).is_ready() {
             return Poll::Ready(());
         }
@@ -173,14 +173,14 @@ impl Running {
 
     /// Ready when the client has open streams but fails the keepalive.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let (streams, seen) = (&self.shared.streams, &self.seen);
-        let silent = || (streams.get() > 0).then(|| seen.heard().elapsed());
+        let (streams, stats) = (&self.shared.streams, &self.stats);
+        let silent = || (streams.get() > 0).then(|| stats.last_read().elapsed());
         self.pulse.as_mut().map_or(Poll::Pending, |pulse| pulse.poll(cx, silent))
     }
 
     /// Ends a connection that floods control frames or resets.
-    fn bound(&mut self) {
-        if self.seen.flooded() {
+    fn enforce_limits(&mut self) {
+        if self.stats.flooded() {
             self.end(Reason::Http2Protocol);
         } else if self.shared.resets.borrow().exceeded() {
             self.end(Reason::StreamResets);
@@ -195,8 +195,8 @@ impl Running {
     }
 
     /// Sends a graceful GOAWAY. Open streams continue.
-    fn leave(&mut self) {
-        if !std::mem::replace(&mut self.leaving, true) {
+    fn start_draining(&mut self) {
+        if !std::mem::replace(&mut self.draining, true) {
             self.h2.graceful_shutdown();
         }
     }
@@ -208,10 +208,10 @@ impl Running {
     }
 
     fn waiting(&self) -> Waiting {
-        match self.seen.head_since() {
+        match self.stats.head_since() {
             Some(since) => Waiting::Head(since),
             None if self.shared.streams.get() > 0 => Waiting::Streams,
-            None if self.leaving => Waiting::Leaving,
+            None if self.draining => Waiting::Draining,
             None => Waiting::Idle,
         }
     }
@@ -221,31 +221,31 @@ impl Running {
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let waiting = self.waiting();
         let limits = &self.shared.worker.shared.options.limits;
-        if self.waits_as.replace(waiting) != Some(waiting) {
+        if self.timer_state.replace(waiting) != Some(waiting) {
             self.since = Instant::now();
             let timeout = match waiting {
                 Waiting::Head(_) => limits.head_timeout,
                 Waiting::Idle => limits.idle_timeout,
-                Waiting::Leaving => limits.drain_idle_timeout,
+                Waiting::Draining => limits.drain_idle_timeout,
                 Waiting::Streams => Duration::ZERO,
             };
             // Never cleared: draining wakes connections through the timer wheel.
-            self.timer.set(if timeout.is_zero() { LONG } else { timeout });
+            self.timer.set(if timeout.is_zero() { NO_TIMEOUT } else { timeout });
         }
         std::task::ready!(self.timer.poll_expired(cx));
         match waiting {
             Waiting::Head(_) if !self.ending => self.end(Reason::ClientTimeout),
-            Waiting::Idle => self.leave(),
+            Waiting::Idle => self.start_draining(),
             // The client may still be reading responses that are complete on our side.
-            Waiting::Leaving
-                if self.seen.heard().elapsed() < limits.drain_idle_timeout
+            Waiting::Draining
+                if self.stats.last_read().elapsed() < limits.drain_idle_timeout
                     && self.since.elapsed() < limits.body_timeout =>
             {
                 self.timer.set(limits.drain_idle_timeout);
             }
             // The client does not even react to the GOAWAY.
-            Waiting::Head(_) | Waiting::Leaving => return Poll::Ready(()),
-            Waiting::Streams => self.timer.set(LONG),
+            Waiting::Head(_) | Waiting::Draining => return Poll::Ready(()),
+            Waiting::Streams => self.timer.set(NO_TIMEOUT),
         }
         cx.waker().wake_by_ref();
         Poll::Pending
@@ -271,30 +271,30 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
     let limits = &worker.shared.options.limits;
     let read = request::read(&mut scratch.request, &parts, &body, limits, || worker.nonce());
     let mut http2 = Http2::new(respond, body, &scratch.request);
-    if let Err(refused) = read {
-        (record.status, record.reason) = (refused.status, refused.reason);
+    if let Err(rejection) = read {
+        (record.status, record.reason) = (rejection.status, rejection.reason);
         record.unread(worker.config().port(&shared.address));
-        http2.refuse(refused.status);
+        http2.reject(rejection.status);
         record.count(&worker.metrics);
     } else {
         let config = worker.config();
         let served = config.port(&shared.address);
-        let around = Surroundings { worker, timer: &timer, client: &shared.client, served };
-        let ended = run(&around, &mut scratch, &mut http2, &mut record).await;
+        let ctx = ConnectionContext { worker, timer: &timer, client: &shared.client, served };
+        let ended = run(&ctx, &mut scratch, &mut http2, &mut record).await;
         record.count(&worker.metrics);
         match ended {
             Ok(ended) => {
                 worker.scratches.give_back(scratch);
-                if let Ended::Switched(endpoint, said) = ended {
+                if let Ended::Switched(endpoint, received) = ended {
                     drop(config);
-                    Box::pin(switch(worker, http2, endpoint, said, &mut record)).await;
+                    Box::pin(switch(worker, http2, endpoint, received, &mut record)).await;
                 }
             }
             Err(error) => {
-                if error.is_the_clients() && !http2.ended() {
+                if error.is_client_fault() && !http2.ended() {
                     shared.resets.borrow_mut().count();
                 }
-                http2.cut(error.code);
+                http2.abort(error.code);
             }
         }
     }
@@ -306,7 +306,7 @@ async fn switch(
     worker: &Worker,
     http2: Http2,
     mut endpoint: UpstreamStream,
-    said: InBuf,
+    received: InBuf,
     record: &mut Record,
 ) {
     let Some(mut stream) = http2.into_tunnel() else { return };
@@ -316,7 +316,7 @@ async fn switch(
         &mut stream,
         InBuf::new(&worker.buffers),
         &mut endpoint,
-        said,
+        received,
     );
     (record.received, record.sent) = moved.await;
 }

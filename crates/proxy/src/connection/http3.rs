@@ -1,22 +1,22 @@
 //! Downstream HTTP/3: one task per connection and one per request.
 //!
-//! Read in this order: [`handshake`], [`running`] (a connection's life cycle), [`stream`] (a request), [`receive`]
+//! Read in this order: [`handshake`], [`driver`] (a connection's life cycle), [`stream`] (a request), [`receive`]
 //! (frame parsing), [`section`] (field sections to and from heads, with [`qpack`]), [`downstream`] (the client's
 //! side of an exchange), [`control`] and [`unidirectional`] (our control stream and the client's).
 
 mod control;
 mod downstream;
+mod driver;
+mod flood;
 mod frame;
+mod fuzzing;
 mod handshake;
-mod judged;
-mod load;
-mod one_way;
 mod qpack;
 mod receive;
-mod running;
 mod section;
 mod settings;
 mod stream;
+mod unidirectional;
 
 use std::cell::{Cell, RefCell};
 use std::future::pending;
@@ -27,14 +27,14 @@ use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
 use tokio::sync::Notify;
 
-pub use self::judged::{Http3Part, http3_head, http3_parts, http3_trailers};
+pub use self::fuzzing::{Http3Part, http3_head, http3_parts, http3_trailers};
 
 use self::control::Control;
+use self::driver::Driver;
+use self::flood::FloodLimit;
 use self::frame::Code;
 use self::handshake::{Established, establish, refusal};
-use self::load::Load;
-use self::running::Running;
-use super::resets::Resets;
+use super::resets::ResetCounter;
 use crate::exchange::Client;
 use crate::quic::Handshake;
 use crate::reason::Reason;
@@ -52,10 +52,10 @@ struct Shared {
     streams: Cell<usize>,
     /// Notified when a stream ends.
     changed: Notify,
-    resets: RefCell<Resets>,
-    load: Rc<Load>,
+    resets: RefCell<ResetCounter>,
+    flood: Rc<FloodLimit>,
     /// The client's SETTINGS_MAX_FIELD_SECTION_SIZE (RFC 9114 §4.2.2). Unlimited until it sends one.
-    takes: Cell<u64>,
+    max_section_size: Cell<u64>,
     /// A bit for each type of unidirectional stream that the client has opened. These may be opened only once.
     opened: Cell<u8>,
 }
@@ -142,18 +142,18 @@ async fn run(
         client: RefCell::new(Rc::new(client)),
         streams: Cell::new(0),
         changed: Notify::new(),
-        resets: RefCell::new(Resets::new(limits.h3_resets)),
-        load: Rc::new(Load::new(limits.h3_control_frames)),
-        takes: Cell::new(u64::MAX),
+        resets: RefCell::new(ResetCounter::new(limits.h3_resets)),
+        flood: Rc::new(FloodLimit::new(limits.h3_control_frames)),
+        max_section_size: Cell::new(u64::MAX),
         opened: Cell::new(0),
     });
     let control = Control::new(control, limits);
-    let mut running = Running::new(Rc::clone(&shared), control, timer, &chosen.tls);
+    let mut driver = Driver::new(Rc::clone(&shared), control, timer, &chosen.tls);
     drop(chosen.tls); // a connection must not keep an old configuration alive
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll
         () = revoked(admission.as_deref(), worker, &address) => {}
-        () = running.serve() => {}
+        () = driver.serve() => {}
     }
     shared.quic.close(Code::NoError.into(), b"");
     // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.

@@ -25,11 +25,11 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     if !matches!(shut, Some(Ok(()))) {
         return;
     }
-    let mut waste = InBuf::new(&connection.worker.buffers);
+    let mut discarded = InBuf::new(&connection.worker.buffers);
     let drained = poll_fn(|cx| {
         loop {
-            waste.clear();
-            match waste.poll_fill(cx, stream, READ) {
+            discarded.clear();
+            match discarded.poll_fill(cx, stream, READ) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 Poll::Ready(_) => return Poll::Ready(()),
                 Poll::Pending => return Poll::Pending,
@@ -42,13 +42,13 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
 /// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset
 /// and lose what the kernel still buffers for it, possibly megabytes. The wait lasts while the client is active, up
 /// to the body timeout.
-pub(super) async fn outwait(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
+pub(super) async fn wait_for_close(mut stream: impl AsyncRead + Unpin, worker: &Worker, timer: &Timer) {
     let limits = &worker.shared.options.limits;
-    let (mut waste, since) = (InBuf::new(&worker.buffers), Instant::now());
+    let (mut discarded, since) = (InBuf::new(&worker.buffers), Instant::now());
     while since.elapsed() < limits.body_timeout {
         timer.set(limits.drain_idle_timeout.max(LINGER));
-        let read = within(timer, poll_fn(|cx| waste.poll_fill(cx, &mut stream, READ))).await;
+        let read = within(timer, poll_fn(|cx| discarded.poll_fill(cx, &mut stream, READ))).await;
         let Some(Ok(1..)) = read else { return };
-        waste.clear();
+        discarded.clear();
     }
 }

@@ -9,19 +9,19 @@ use portcullis_http1::RequestHead;
 use portcullis_model::Retry;
 
 use super::deadlines::Deadlines;
-use super::{Downstream, Outgoing, Surroundings, websocket};
+use super::{ConnectionContext, Downstream, Outgoing, websocket};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::Treatment;
+use crate::tables::rule::RoutePolicy;
 use crate::upstream::{BalancerInput, Cluster, LocalTarget, Taken, Wish};
 
 /// How often to check for a disconnect while nothing is read from the client.
-pub(super) const LOOK: Duration = Duration::from_secs(1);
+pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
 
 /// The attempts of a request at its backend.
 pub(super) struct Attempts<'r> {
-    pub(super) rule: &'r Treatment,
+    pub(super) rule: &'r RoutePolicy,
     pub(super) cluster: &'r Cluster,
     pub(super) taken: Taken,
     /// The deadline for all attempts together.
@@ -29,7 +29,7 @@ pub(super) struct Attempts<'r> {
     idempotent: bool,
     pub(super) wish: Wish,
     /// The number of retries so far.
-    followed: u32,
+    retries: u32,
     /// Whether to bypass the connection pool.
     pub(super) fresh: bool,
 }
@@ -45,16 +45,16 @@ pub(super) enum Next {
 
 impl<'r> Attempts<'r> {
     pub(super) fn new(
-        around: &Surroundings<'_>,
+        ctx: &ConnectionContext<'_>,
         scratch: &Scratch,
-        (rule, cluster): (&'r Treatment, &'r Cluster),
+        (rule, cluster): (&'r RoutePolicy, &'r Cluster),
         started: Instant,
     ) -> Result<Attempts<'r>, ProxyError> {
-        let input = BalancerInput { source: &around.client.address, headers: Some(&scratch.request.fields) };
-        let taken = around.worker.pools.take(cluster, input);
-        let mut taken = taken
-            .inspect_err(|error| cluster.log_failure(None, error.reason, &around.worker.shared.options))?;
-        if let Some(target) = around.client.pinned.target_in(cluster.id) {
+        let input = BalancerInput { source: &ctx.client.address, headers: Some(&scratch.request.fields) };
+        let taken = ctx.worker.pools.take(cluster, input);
+        let mut taken =
+            taken.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))?;
+        if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
             taken.prefer(target);
         }
         Ok(Attempts {
@@ -64,7 +64,7 @@ impl<'r> Attempts<'r> {
             deadline: rule.request_timeout.map(|timeout| started + timeout),
             idempotent: scratch.request.method().is_idempotent(),
             wish: wish(&scratch.request),
-            followed: 0,
+            retries: 0,
             fresh: false,
         })
     }
@@ -82,12 +82,12 @@ impl<'r> Attempts<'r> {
 
     /// The retry policy, while it has a retry left.
     pub(super) fn policy(&self) -> Option<&'r Retry> {
-        self.rule.retry.as_deref().filter(|retry| self.followed < retry.attempts)
+        self.rule.retry.as_deref().filter(|retry| self.retries < retry.attempts)
     }
 
     /// What follows a failure. `None` if it is final.
     pub(super) fn after(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
-        if error.is_the_clients() || self.passed() || !outgoing.can_rewind() {
+        if error.is_client_fault() || self.passed() || !outgoing.can_rewind() {
             return None;
         }
         if self.reconnects(error, outgoing) && !std::mem::replace(&mut self.fresh, true) {
@@ -99,9 +99,9 @@ impl<'r> Attempts<'r> {
         let retried = match self.rule.retry {
             Some(_) => self.policy().is_some() && self.may_be_retried(error),
             // Without a policy, a failed connect is retried once on another endpoint.
-            None => self.followed == 0 && self.taken.endpoints() > 1 && error.stage == Stage::Connect,
+            None => self.retries == 0 && self.taken.endpoints() > 1 && error.stage == Stage::Connect,
         };
-        retried.then(|| self.follow(error.stage == Stage::Connect))
+        retried.then(|| self.next_retry(error.stage == Stage::Connect))
     }
 
     /// Whether a failure only means that the pooled connection was stale: nothing was sent, or the endpoint had
@@ -123,8 +123,8 @@ impl<'r> Attempts<'r> {
     }
 
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.
-    pub(super) fn follow(&mut self, unreachable: bool) -> Next {
-        self.followed += 1;
+    pub(super) fn next_retry(&mut self, unreachable: bool) -> Next {
+        self.retries += 1;
         self.taken.next(unreachable);
         Next::Retry
     }
@@ -135,22 +135,22 @@ impl<'r> Attempts<'r> {
 
     /// Waits for the backoff, unless the client disconnects or the request times out. Endpoints added meanwhile
     /// become candidates too.
-    pub(super) async fn pause<D: Downstream>(
+    pub(super) async fn backoff<D: Downstream>(
         &mut self,
-        around: &Surroundings<'_>,
+        ctx: &ConnectionContext<'_>,
         down: &mut D,
     ) -> Result<(), ProxyError> {
         let Some(retry) = &self.rule.retry else { return Ok(()) };
-        let pause = retry.pause(self.followed.saturating_sub(1), around.worker.random());
-        let until = Instant::now() + pause;
+        let backoff = retry.pause(self.retries.saturating_sub(1), ctx.worker.random());
+        let until = Instant::now() + backoff;
         let end = self.deadline.map_or(until, |deadline| deadline.min(until));
-        let waited = poll_fn(|cx| poll_pause(cx, around, down, end)).await;
-        around.timer.clear();
+        let waited = poll_fn(|cx| poll_backoff(cx, ctx, down, end)).await;
+        ctx.timer.clear();
         waited?;
         if self.passed() {
             return Err(ProxyError::upstream(Stage::Connect, Replay::Never, Reason::RequestTimeout));
         }
-        around.worker.pools.refresh(self.cluster, &mut self.taken);
+        ctx.worker.pools.refresh(self.cluster, &mut self.taken);
         Ok(())
     }
 }
@@ -169,21 +169,21 @@ fn is_unprocessed(error: &ProxyError) -> bool {
     error.stage == Stage::Connect || error.replay == Replay::Unprocessed
 }
 
-fn poll_pause<D: Downstream>(
+fn poll_backoff<D: Downstream>(
     cx: &mut Context<'_>,
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     down: &mut D,
     end: Instant,
 ) -> Poll<Result<(), ProxyError>> {
     loop {
-        if let Poll::Ready(gone) = down.poll_gone(cx) {
+        if let Poll::Ready(gone) = down.poll_disconnected(cx) {
             return Poll::Ready(Err(gone));
         }
         let now = Instant::now();
         if end <= now {
             return Poll::Ready(Ok(()));
         }
-        around.timer.set_at(if down.is_deaf() { end.min(now + LOOK) } else { end });
-        ready!(around.timer.poll_expired(cx));
+        ctx.timer.set_at(if down.reads_paused() { end.min(now + DISCONNECT_POLL) } else { end });
+        ready!(ctx.timer.poll_expired(cx));
     }
 }

@@ -10,9 +10,9 @@ use portcullis_http1::{RequestHead, Version};
 use super::filters::RequestFilters;
 use super::forward::forward;
 use super::subrequest::SubrequestClient;
-use super::{Client, Surroundings};
+use super::{Client, ConnectionContext};
 use crate::buffers::READ;
-use crate::tables::rule::{Backend, Treatment};
+use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
@@ -23,35 +23,35 @@ pub(crate) async fn call(
     (head, body): (RequestHead, Bytes),
     timeout: Duration,
 ) -> Result<(), String> {
-    let (timer, client) = (worker.timer(), Client::nobody());
-    let around = Surroundings { worker, timer: &timer, client: &client, served: None };
+    let (timer, client) = (worker.timer(), Client::internal());
+    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;
     let mut caller = SubrequestClient::new(None, body, READ);
     let mut record = Record::new(client.address, Version::Http2);
-    let treatment = Treatment { request_timeout: Some(timeout), ..Treatment::default() };
+    let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
     let forwarded = forward(
-        &around,
+        &ctx,
         &mut scratch,
         &mut caller,
         &mut record,
         &mut RequestFilters::default(),
-        (&treatment, backend),
+        (&policy, backend),
         None,
     )
     .await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
-    let Subresponse { head, body, trailers } = caller.into_response().ok_or("no answer")?;
+    let Subresponse { head, body, trailers } = caller.into_response().ok_or("no response")?;
     grpc::reply(&head, &trailers, &body).map(drop).ok_or_else(|| {
-        let said = |name: &[u8]| {
+        let received = |name: &[u8]| {
             String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))
         };
         format!(
             "status {}, grpc-status {:.8}: {:.200}",
             head.status(),
-            said(b"grpc-status"),
-            said(b"grpc-message")
+            received(b"grpc-status"),
+            received(b"grpc-message")
         )
     })
 }

@@ -29,25 +29,26 @@ impl Deadlines {
 }
 
 /// A timeout that runs while the exchange waits for one side and that side makes no progress.
-pub(super) struct Silence<P> {
+pub(super) struct IdleTimeout<P> {
     /// Zero disables it.
-    patience: Duration,
+    timeout: Duration,
     progress: P,
     until: Option<Instant>,
 }
 
-impl<P: PartialEq> Silence<P> {
-    pub(super) fn new(patience: Duration, progress: P) -> Silence<P> {
-        Silence { patience, progress, until: None }
+impl<P: PartialEq> IdleTimeout<P> {
+    pub(super) fn new(timeout: Duration, progress: P) -> IdleTimeout<P> {
+        IdleTimeout { timeout, progress, until: None }
     }
 
     /// When it expires. `None` while the exchange does not wait for this side. Any change of `progress` restarts
     /// it.
-    pub(super) fn until(&mut self, owes: bool, progress: P) -> Option<Instant> {
-        if !owes || progress != self.progress {
+    pub(super) fn until(&mut self, is_waiting: bool, progress: P) -> Option<Instant> {
+        if !is_waiting || progress != self.progress {
             (self.until, self.progress) = (None, progress);
         }
-        let patience = self.patience;
-        (owes && !patience.is_zero()).then(|| *self.until.get_or_insert_with(|| Instant::now() + patience))
+        let timeout = self.timeout;
+        (is_waiting && !timeout.is_zero())
+            .then(|| *self.until.get_or_insert_with(|| Instant::now() + timeout))
     }
 }

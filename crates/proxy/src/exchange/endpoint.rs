@@ -35,7 +35,7 @@ pub(super) trait Endpoint {
         scratch: &mut Scratch,
         room: usize,
         sink: &mut S,
-    ) -> Poll<Result<Passed, ProxyError>>;
+    ) -> Poll<Result<BodyProgress, ProxyError>>;
 
     /// Whether only the end of the response is left, which needs no room at the client.
     fn is_at_end(&self, scratch: &Scratch) -> bool;
@@ -48,7 +48,7 @@ pub(super) trait Endpoint {
 }
 
 /// What was moved of a response body.
-pub(super) enum Passed {
+pub(super) enum BodyProgress {
     /// This many bytes. It may be 0 if only framing was consumed.
     Data(usize),
     /// Its end.

@@ -12,12 +12,12 @@ use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 use super::forward::forward;
 use super::response::{Local, send_local};
 use super::subrequest::SubrequestClient;
-use super::{Downstream, Failed, Surroundings};
+use super::{ConnectionContext, Downstream, RequestError};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::BoundChain;
-use crate::tables::rule::{CompiledTarget, Treatment};
+use crate::tables::rule::{CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
 use crate::timer::within;
 
@@ -60,23 +60,23 @@ pub(super) struct RequestHooks<'a> {
 
 /// Runs the request hooks of a chain. Returns false if a filter has replied.
 pub(super) async fn run_request_hooks<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
     hooks: RequestHooks<'_>,
-) -> Result<bool, Failed> {
+) -> Result<bool, RequestError> {
     let chain = &hooks.bound.chain;
-    let mut host = FilterHost { around, scratch, down, record, hooks, client_error: None };
+    let mut host = FilterHost { ctx, scratch, down, record, hooks, client_error: None };
     match chain.on_request(&mut host, &mut filters.active).await {
         Ok(()) => Ok(true),
         Err(Stop::Reply(reply)) => {
-            send_local(around, scratch, down, record, filters, Local::Reply(reply)).await?;
+            send_local(ctx, scratch, down, record, filters, Local::Reply(reply)).await?;
             Ok(false)
         }
         Err(Stop::Error { status, reason }) => {
-            Err(Failed { status, error: ProxyError::configuration(reason) })
+            Err(RequestError { status, error: ProxyError::configuration(reason) })
         }
         Err(Stop::ClientFailed) => {
             Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
@@ -85,7 +85,7 @@ pub(super) async fn run_request_hooks<D: Downstream>(
 }
 
 struct FilterHost<'a, D> {
-    around: &'a Surroundings<'a>,
+    ctx: &'a ConnectionContext<'a>,
     scratch: &'a mut Scratch,
     down: &'a mut D,
     record: &'a mut Record,
@@ -111,20 +111,20 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
         if self.scratch.request.framing() == Framing::None {
             return Ok(Bytes::new());
         }
-        if !self.scratch.outgoing.is_held() {
-            let buffered = buffer(self.around, self.scratch, self.down, limit).await;
+        if !self.scratch.outgoing.is_buffered() {
+            let buffered = buffer(self.ctx, self.scratch, self.down, limit).await;
             self.record.received = self.scratch.outgoing.body_bytes();
             buffered.map_err(|error| self.client_failed(error))?;
         }
-        let body = self.scratch.outgoing.held().filter(|body| body.len() <= limit);
+        let body = self.scratch.outgoing.buffered().filter(|body| body.len() <= limit);
         body.ok_or_else(|| self.client_failed(TOO_LARGE))
     }
 
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
         let reason = subrequest.failure_reason;
         // Boxed, so that filters that send nothing do not pay for the size of this future.
-        Box::pin(self.forward_subrequest(subrequest)).await.map_err(|Failed { error, status }| {
-            if error.is_the_clients() { self.client_failed(error) } else { Stop::Error { status, reason } }
+        Box::pin(self.forward_subrequest(subrequest)).await.map_err(|RequestError { error, status }| {
+            if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
         })
     }
 }
@@ -135,39 +135,39 @@ impl<D: Downstream> FilterHost<'_, D> {
         Stop::ClientFailed
     }
 
-    async fn forward_subrequest(&mut self, subrequest: Subrequest) -> Result<Subresponse, Failed> {
+    async fn forward_subrequest(&mut self, subrequest: Subrequest) -> Result<Subresponse, RequestError> {
         let Subrequest { service, head, body, failure_reason } = subrequest;
         let backend = self.hooks.bound.service(service).ok_or(ProxyError::internal(Stage::Route))?;
-        let worker = self.around.worker;
+        let worker = self.ctx.worker;
         let limits = &worker.shared.options.limits;
         let mut scratch = worker.scratches.take();
         scratch.request = head;
         let mut client = SubrequestClient::new(Some(self.down), body, limits.auth_answer_bytes.0);
         let (timer, deadline) = (worker.timer(), worker.timer());
-        let around = Surroundings { worker, timer: &timer, client: self.around.client, served: None };
+        let ctx = ConnectionContext { worker, timer: &timer, client: self.ctx.client, served: None };
         let mut record = Record::new(self.record.client, Version::Http11);
         record.started = self.record.started;
-        let policy = Treatment { request_timeout: self.hooks.request_timeout, ..Treatment::default() };
+        let policy = RoutePolicy { request_timeout: self.hooks.request_timeout, ..RoutePolicy::default() };
         let filters = &mut RequestFilters::default();
         deadline.set(limits.auth_timeout);
         let forwarding =
-            forward(&around, &mut scratch, &mut client, &mut record, filters, (&policy, backend), None);
+            forward(&ctx, &mut scratch, &mut client, &mut record, filters, (&policy, backend), None);
         let Some(forwarded) = within(&deadline, forwarding).await else {
             if let CompiledTarget::Cluster(cluster) = &backend.target {
                 let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
                 cluster.log_failure(target, failure_reason, &worker.shared.options);
             }
-            return Err(Failed { status: 504, error: ProxyError::configuration(failure_reason) });
+            return Err(RequestError { status: 504, error: ProxyError::configuration(failure_reason) });
         };
         forwarded?;
         worker.scratches.give_back(scratch);
-        Ok(client.into_response().ok_or(ProxyError::internal(Stage::ReceiveAnswer))?)
+        Ok(client.into_response().ok_or(ProxyError::internal(Stage::ReceiveResponse))?)
     }
 }
 
 /// Reads a body of at most `limit` bytes, before any of the request is forwarded.
 async fn buffer<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     limit: usize,
@@ -175,31 +175,31 @@ async fn buffer<D: Downstream>(
     if matches!(scratch.request.framing(), Framing::Length(length) if length > limit as u64) {
         return Err(TOO_LARGE);
     }
-    scratch.outgoing.hold(&scratch.request, limit)?;
+    scratch.outgoing.start_buffering(&scratch.request, limit)?;
     if scratch.request.expects_continue() {
         let mut interim = ResponseHead::new();
         interim.start(Version::Http11, 100);
         down.interim(&interim);
         scratch.request.fields.remove_known(Known::Expect);
     }
-    let idle_timeout = around.worker.shared.options.limits.body_timeout;
-    around.timer.set(idle_timeout);
+    let idle_timeout = ctx.worker.shared.options.limits.body_timeout;
+    ctx.timer.set(idle_timeout);
     let mut progress = down.progress();
     let buffered = poll_fn(|cx| {
         if progress != down.progress() {
             progress = down.progress();
-            around.timer.set(idle_timeout);
+            ctx.timer.set(idle_timeout);
         }
-        poll_buffer(cx, around, scratch, down)
+        poll_buffer(cx, ctx, scratch, down)
     });
     let buffered = buffered.await;
-    around.timer.clear();
+    ctx.timer.clear();
     buffered
 }
 
 fn poll_buffer<D: Downstream>(
     cx: &mut Context<'_>,
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
 ) -> Poll<Result<(), ProxyError>> {
@@ -208,7 +208,7 @@ fn poll_buffer<D: Downstream>(
         match down.poll_body(cx, &mut scratch.outgoing) {
             Poll::Ready(moved) => moved?,
             Poll::Pending => {
-                ready!(around.timer.poll_expired(cx));
+                ready!(ctx.timer.poll_expired(cx));
                 return Poll::Ready(Err(ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout)));
             }
         }

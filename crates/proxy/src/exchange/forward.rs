@@ -15,47 +15,47 @@ use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
 use super::filters::RequestFilters;
-use super::relay::{Outcome, Relay};
-use super::{Downstream, Ended, Failed, Surroundings};
+use super::relay::{Relay, RelayOutcome};
+use super::{ConnectionContext, Downstream, Ended, RequestError};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::tables::rule::Treatment;
+use crate::tables::rule::RoutePolicy;
 use crate::tables::rule::{Backend, CompiledTarget};
 use crate::telemetry::Record;
 use crate::upstream::{Cluster, Connected, LocalTarget, Upstream, Wish, authenticates_connection};
 
 /// Sends a request to a backend and relays its response.
 pub(super) async fn forward<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-    (rule, backend): (&Treatment, &Backend),
+    (rule, backend): (&RoutePolicy, &Backend),
     prefix_len: Option<usize>,
-) -> Result<Ended, Failed> {
+) -> Result<Ended, RequestError> {
     let cluster = match &backend.target {
         CompiledTarget::Cluster(cluster) => cluster,
-        CompiledTarget::Fail(refusal) => {
-            let error = ProxyError::configuration(refusal.reason);
-            return Err(Failed { error, status: refusal.status });
+        CompiledTarget::Fail(response) => {
+            let error = ProxyError::configuration(response.reason);
+            return Err(RequestError { error, status: response.status });
         }
     };
     let routers = [rule.filters.router(), backend.filters.router()];
     if routers.iter().any(Option::is_some) {
         RouterStep::on_request(routers, &mut scratch.request, prefix_len);
     }
-    if !scratch.outgoing.is_held() {
+    if !scratch.outgoing.is_buffered() {
         scratch.outgoing.start(&scratch.request)?;
     }
     if let Some(seen) = &mut record.seen {
         seen.cluster = Some(Arc::clone(cluster));
     }
-    let mut attempts = Attempts::new(around, scratch, (rule, cluster), record.started)?;
+    let mut attempts = Attempts::new(ctx, scratch, (rule, cluster), record.started)?;
     loop {
-        let outcome = attempt(around, scratch, down, record, filters, backend, &mut attempts).await;
+        let outcome = attempt(ctx, scratch, down, record, filters, backend, &mut attempts).await;
         if let Some(trace) = record.trace() {
             trace.attempt_ends(match &outcome {
                 Ok(ended) => ended.is_none().then_some("retried"),
@@ -64,13 +64,13 @@ pub(super) async fn forward<D: Downstream>(
         }
         let next = match outcome {
             Ok(Some(ended)) => return Ok(ended),
-            Ok(None) => attempts.follow(false),
+            Ok(None) => attempts.next_retry(false),
             Err(error) => {
                 let next = attempts.after(&error, &scratch.outgoing);
                 // A stale pooled connection is not a failure of the backend.
                 if next != Some(Next::Reconnect) {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
-                    cluster.log_failure(target, error.reason, &around.worker.shared.options);
+                    cluster.log_failure(target, error.reason, &ctx.worker.shared.options);
                 }
                 next.ok_or(error)?
             }
@@ -78,11 +78,11 @@ pub(super) async fn forward<D: Downstream>(
         match next {
             Next::Reconnect => {
                 record.attempts -= 1;
-                around.worker.metrics.replays.add(1);
+                ctx.worker.metrics.replays.add(1);
             }
             Next::Retry => {
-                around.worker.metrics.retries.add(1);
-                attempts.pause(around, down).await?;
+                ctx.worker.metrics.retries.add(1);
+                attempts.backoff(ctx, down).await?;
             }
         }
     }
@@ -90,7 +90,7 @@ pub(super) async fn forward<D: Downstream>(
 
 /// Makes one attempt. `None` if the retry policy rejects its response.
 async fn attempt<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
@@ -106,20 +106,20 @@ async fn attempt<D: Downstream>(
     record.endpoint = Some(Rc::clone(&target));
     record.attempts += 1;
     if let Some(trace) = record.trace() {
-        trace.attempt_begins(around.worker.random(), &target, &mut scratch.request);
+        trace.attempt_begins(ctx.worker.random(), &target, &mut scratch.request);
     }
     let deadlines = attempts.deadlines();
-    let reused = if attempts.fresh { None } else { reuse(around, &target, attempts.wish) };
+    let reused = if attempts.fresh { None } else { reuse(ctx, &target, attempts.wish) };
     let connected = match reused {
         Some(pooled) => {
-            around.worker.metrics.upstream_reuses.add(1);
+            ctx.worker.metrics.upstream_reuses.add(1);
             pooled
         }
         // Boxed, so that it does not enlarge the task of every connection.
-        None => Box::pin(connect(around, down, &target, attempts, &deadlines)).await?,
+        None => Box::pin(connect(ctx, down, &target, attempts, &deadlines)).await?,
     };
     let exchange = Exchange {
-        around,
+        ctx,
         routers: [attempts.rule.filters.router(), backend.filters.router()],
         policy,
         cluster: attempts.cluster,
@@ -131,16 +131,16 @@ async fn attempt<D: Downstream>(
 }
 
 /// An open connection: the client's pinned one, or else one from the pool.
-fn reuse(around: &Surroundings<'_>, target: &LocalTarget, wish: Wish) -> Option<Connected> {
-    match around.client.pinned.take(target.target.id) {
+fn reuse(ctx: &ConnectionContext<'_>, target: &LocalTarget, wish: Wish) -> Option<Connected> {
+    match ctx.client.pinned.take(target.target.id) {
         Some(pinned) => Some(Connected::Http1(pinned)),
-        None => around.worker.pools.reuse(target, wish),
+        None => ctx.worker.pools.reuse(target, wish),
     }
 }
 
 /// One attempt at one endpoint.
 struct Exchange<'a> {
-    around: &'a Surroundings<'a>,
+    ctx: &'a ConnectionContext<'a>,
     routers: [Option<&'a RouterStep>; 2],
     /// The retry policy, if a retry is left.
     policy: Option<&'a Retry>,
@@ -159,20 +159,20 @@ impl Exchange<'_> {
         filters: &mut RequestFilters,
         connected: Connected,
     ) -> Result<Option<Ended>, ProxyError> {
-        let worker = self.around.worker;
+        let worker = self.ctx.worker;
         let limits = &worker.shared.options.limits;
         match connected {
             Connected::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
                 let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;
-                if outcome.again {
+                if outcome.retry {
                     return Ok(None); // the connection is dropped, so the response need not be drained
                 }
                 if outcome.switched {
-                    let said = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
-                    return Ok(Some(Ended::Switched(endpoint.upstream.stream, said)));
+                    let received = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
+                    return Ok(Some(Ended::Switched(endpoint.upstream.stream, received)));
                 }
-                if outcome.in_step && scratch.input.is_empty() && scratch.response.keep_alive() {
+                if outcome.request_complete && scratch.input.is_empty() && scratch.response.keep_alive() {
                     self.release(endpoint.upstream, &scratch.request);
                 }
             }
@@ -181,24 +181,24 @@ impl Exchange<'_> {
                 // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) =
                     Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
-                if outcome.again {
+                if outcome.retry {
                     endpoint.abandon(true);
                     return Ok(None);
                 }
                 if outcome.switched {
-                    let none = ProxyError::internal(Stage::RelayAnswer);
+                    let none = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(none)?;
                     return Ok(Some(Ended::Switched(stream, InBuf::new(&worker.buffers))));
                 }
             }
         }
-        Ok(Some(Ended::Answered))
+        Ok(Some(Ended::Responded))
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to
     /// that client.
     fn release(&self, upstream: Upstream, request: &RequestHead) {
-        let Surroundings { worker, client, .. } = self.around;
+        let ConnectionContext { worker, client, .. } = self.ctx;
         if upstream.pinned || authenticates_connection(request) {
             let limit = worker.shared.options.limits.pinned_connections;
             client.pinned.keep(self.cluster.id, self.target.target.id, upstream.stream, limit);
@@ -214,12 +214,12 @@ impl Exchange<'_> {
         record: &mut Record,
         filters: &mut RequestFilters,
         endpoint: E,
-    ) -> Result<(E, Outcome), ProxyError> {
+    ) -> Result<(E, RelayOutcome), ProxyError> {
         if !scratch.outgoing.begin(&scratch.request, E::WIRE) {
             return Err(ProxyError::internal(Stage::SendRequest));
         }
         let mut relay = Relay::new(
-            self.around,
+            self.ctx,
             scratch,
             down,
             record,
@@ -228,7 +228,7 @@ impl Exchange<'_> {
             self.deadlines,
         );
         let relayed = poll_fn(|cx| relay.poll(cx)).await;
-        self.around.timer.clear();
+        self.ctx.timer.clear();
         match relayed {
             Ok(()) => Ok(relay.into_endpoint()),
             Err(error) => {
@@ -241,11 +241,11 @@ impl Exchange<'_> {
 
 /// A connect timeout counts against the endpoint only if it had at least this long: the initial retransmission
 /// timeout of TCP (RFC 6298 §2).
-const TELLING: Duration = Duration::from_secs(1);
+const MIN_CONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// Connects to an endpoint, unless the client disconnects first.
 async fn connect<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     down: &mut D,
     endpoint: &LocalTarget,
     attempts: &Attempts<'_>,
@@ -254,19 +254,19 @@ async fn connect<D: Downstream>(
     let (wish, limit) = (attempts.wish, attempts.taken.connect_timeout());
     let left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = left.map_or(limit, |left| left.min(limit)).max(Duration::from_millis(1));
-    around.worker.metrics.upstream_connects.add(1);
-    let mut connecting = pin!(around.worker.pools.connect(endpoint, wish, around.timer, timeout));
-    let connected = poll_fn(|cx| match down.poll_gone(cx) {
+    ctx.worker.metrics.upstream_connects.add(1);
+    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, wish, ctx.timer, timeout));
+    let connected = poll_fn(|cx| match down.poll_disconnected(cx) {
         Poll::Ready(gone) => Poll::Ready(Err(gone)),
         Poll::Pending => connecting.as_mut().poll(cx),
     });
     connected.await.map_err(|error| {
-        if error.is_the_clients() {
+        if error.is_client_fault() {
             return error;
         }
-        around.worker.metrics.upstream_connect_failures.add(1);
+        ctx.worker.metrics.upstream_connect_failures.add(1);
         // A rule timeout that leaves no time to connect is not the endpoint's fault.
-        if error.reason != Reason::ConnectTimeout || timeout >= TELLING {
+        if error.reason != Reason::ConnectTimeout || timeout >= MIN_CONNECT_TIME {
             endpoint.target.health.note_failure(&error);
         }
         match deadlines.first().filter(|_| error.reason == Reason::ConnectTimeout && deadlines.passed()) {

@@ -8,7 +8,7 @@ use portcullis_http1::{Known, KnownSet, RequestHead};
 use portcullis_model::Listener;
 use portcullis_routing::Scheme;
 
-use super::Surroundings;
+use super::ConnectionContext;
 use crate::telemetry::{Record, RequestId};
 use crate::tls::Admission;
 use crate::upstream::PinnedConnections;
@@ -47,7 +47,7 @@ impl Client {
     }
 
     /// A placeholder for requests that the proxy sends itself.
-    pub(crate) fn nobody() -> Client {
+    pub(crate) fn internal() -> Client {
         Client::new(SocketAddr::from(([0; 4], 0)), false)
     }
 
@@ -77,10 +77,10 @@ impl Client {
 }
 
 /// Headers that only a trusted client may set.
-const ASSERTIONS: [Known; 3] = [Known::XForwardedClientCert, Known::Forwarded, Known::XForwardedPort];
+const TRUSTED_ONLY: [Known; 3] = [Known::XForwardedClientCert, Known::Forwarded, Known::XForwardedPort];
 
 /// All headers that the proxy sets or checks. Aliases that backends may treat as the same name are removed.
-const SETTLED: KnownSet = KnownSet::of(&[
+const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
     Known::Forwarded,
     Known::XForwardedClientCert,
     Known::XForwardedFor,
@@ -92,18 +92,22 @@ const SETTLED: KnownSet = KnownSet::of(&[
 
 /// Removes hop-by-hop headers, and sets `X-Forwarded-For`, `-Proto`, `-Host`, `x-request-id` and, for a client with
 /// a verified certificate, `x-forwarded-client-cert`.
-pub(super) fn settle(around: &Surroundings<'_>, head: &mut RequestHead, record: &mut Record) {
-    let client = around.client;
+pub(super) fn set_forwarding_headers(
+    ctx: &ConnectionContext<'_>,
+    head: &mut RequestHead,
+    record: &mut Record,
+) {
+    let client = ctx.client;
     head.strip_hop_by_hop();
-    head.fields.remove_aliases(SETTLED);
-    let debug = around.worker.shared.options.debug_header.as_ref();
+    head.fields.remove_aliases(MANAGED_HEADERS);
+    let debug = ctx.worker.shared.options.debug_header.as_ref();
     if let Some(name) = debug {
         record.explain = head.fields.remove(name.as_str().as_bytes()) && client.trusted;
     }
     if client.trusted {
         append(head, Known::XForwardedFor, client.ip.as_bytes());
     } else {
-        for known in ASSERTIONS {
+        for known in TRUSTED_ONLY {
             head.fields.remove_known(known);
         }
         replace(head, Known::XForwardedFor, client.ip.as_bytes());
@@ -118,7 +122,7 @@ pub(super) fn settle(around: &Surroundings<'_>, head: &mut RequestHead, record: 
         let authority = head.authority().unwrap_or_default().to_vec();
         replace(head, Known::XForwardedHost, &authority);
     }
-    request_id(around, head, record);
+    request_id(ctx, head, record);
 }
 
 fn replace(head: &mut RequestHead, known: Known, value: &[u8]) {
@@ -139,12 +143,12 @@ fn append(head: &mut RequestHead, known: Known, element: &[u8]) {
     replace(head, known, &list);
 }
 
-fn request_id(around: &Surroundings<'_>, head: &mut RequestHead, record: &mut Record) {
-    if let Some(given) = head.fields.known_value(Known::XRequestId).filter(|_| around.client.trusted) {
+fn request_id(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
+    if let Some(given) = head.fields.known_value(Known::XRequestId).filter(|_| ctx.client.trusted) {
         record.request_id = given.to_vec();
         return;
     }
-    let id = RequestId::new(around.worker.random(), around.worker.random());
+    let id = RequestId::new(ctx.worker.random(), ctx.worker.random());
     replace(head, Known::XRequestId, id.as_bytes());
     if record.summary.is_some() || record.explain {
         record.request_id = id.as_bytes().to_vec();

@@ -9,33 +9,33 @@ use std::time::Duration;
 
 use portcullis_http1::{Fields, Framing, RequestHead, ResponseHead, Version};
 
+pub(super) use self::queue::MirrorSender;
 use self::queue::Queue;
-pub(super) use self::queue::Tap;
 use super::filters::RequestFilters;
 use super::forward::forward;
-use super::{Client, Downstream, Outgoing, Surroundings};
+use super::{Client, ConnectionContext, Downstream, Outgoing};
 use crate::buffers::READ;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::BoundChain;
-use crate::tables::rule::{Backend, Treatment};
+use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::timer::Timer;
 use crate::worker::Worker;
 
 /// Starts the mirrored copies of a request. They receive its body through `scratch`.
 pub(super) fn begin(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     bound: &BoundChain,
     prefix_len: Option<usize>,
 ) {
-    let (worker, router) = (around.worker, bound.chain.router());
+    let (worker, router) = (ctx.worker, bound.chain.router());
     for mirror in
         router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
     {
-        let Some(place) = worker.mirrored.take() else {
+        let Some(permit) = worker.mirrored.take() else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
@@ -43,11 +43,11 @@ pub(super) fn begin(
         let head = router.mirrored_head(&scratch.request, prefix_len);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let queue = Queue::new(&worker.copies, limit, head.framing() == Framing::None);
-        scratch.outgoing.tap(Tap::new(&queue));
+        scratch.outgoing.mirror(MirrorSender::new(&queue));
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         tokio::task::spawn_local(async move {
             send(&worker, &mirror, head, queue).await;
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -56,24 +56,24 @@ pub(super) fn begin(
 async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: Rc<Queue>) {
     let timer = worker.timer();
     // The real client is not needed: the forwarding headers are already in the head.
-    let client = Client::nobody();
-    let around = Surroundings { worker, timer: &timer, client: &client, served: None };
+    let client = Client::internal();
+    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let mut copy = Copy {
+    let mut client_side = MirrorClient {
         queue,
-        patience: worker.shared.options.limits.mirror_timeout,
+        timeout: worker.shared.options.limits.mirror_timeout,
         timer: timer.another(),
         sent: false,
         begun: false,
-        taken: 0,
+        progress: 0,
     };
     let mut record = Record::new(client.address, Version::Http11);
-    let backend = (&Treatment::default(), mirror);
+    let backend = (&RoutePolicy::default(), mirror);
     match forward(
-        &around,
+        &ctx,
         &mut scratch,
-        &mut copy,
+        &mut client_side,
         &mut record,
         &mut RequestFilters::default(),
         backend,
@@ -87,24 +87,24 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
 }
 
 /// The client's side of a mirrored request: it supplies the body and discards the response.
-struct Copy {
+struct MirrorClient {
     queue: Rc<Queue>,
     /// How long to wait for the response.
-    patience: Duration,
+    timeout: Duration,
     timer: Timer,
     /// The whole body has been handed over.
     sent: bool,
     begun: bool,
-    taken: u64,
+    progress: u64,
 }
 
 fn gone() -> ProxyError {
     ProxyError::downstream(Stage::ReceiveBody, Reason::ClientClosed)
 }
 
-impl Downstream for Copy {
+impl Downstream for MirrorClient {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
-        self.taken += 1;
+        self.progress += 1;
         match ready!(self.queue.poll_next(cx)) {
             Some(Some(data)) => Poll::Ready(into.shared(data)),
             Some(None) => {
@@ -116,18 +116,18 @@ impl Downstream for Copy {
     }
 
     /// A mirrored request is cancelled when its body was dropped, or when its response takes too long.
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         if self.queue.poll_lost(cx).is_ready() {
             return Poll::Ready(gone());
         }
         if !self.sent && self.queue.is_taken() {
             self.sent = true;
-            self.timer.set(self.patience);
+            self.timer.set(self.timeout);
         }
         self.timer.poll_expired(cx).map(|()| gone())
     }
 
-    fn is_deaf(&self) -> bool {
+    fn reads_paused(&self) -> bool {
         false
     }
 
@@ -159,6 +159,6 @@ impl Downstream for Copy {
     }
 
     fn progress(&self) -> u64 {
-        self.taken
+        self.progress
     }
 }

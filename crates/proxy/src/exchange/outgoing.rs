@@ -1,7 +1,7 @@
 //! A request on its way to the endpoint.
 
 mod frames;
-mod kept;
+mod replay;
 
 use std::io;
 use std::pin::Pin;
@@ -15,8 +15,8 @@ use portcullis_http1::{
 use tokio::io::AsyncWrite;
 
 pub(super) use self::frames::Frames;
-use self::kept::Kept;
-use super::mirror::Tap;
+use self::replay::ReplayBuffer;
+use super::mirror::MirrorSender;
 use crate::budget::Budget;
 use crate::buffers::{Buffers, OutBuf, READ};
 use crate::error::{ProxyError, Stage};
@@ -31,13 +31,13 @@ pub(crate) struct Outgoing {
     /// For an HTTP/2 endpoint: the body.
     frames: Frames,
     /// The body so far, for retries.
-    kept: Kept,
+    replay: ReplayBuffer,
     /// The mirrors that get copies of the body.
-    taps: Vec<Tap>,
+    mirrors: Vec<MirrorSender>,
     framing: Framing,
     ended: bool,
     /// The body was buffered before forwarding.
-    held: bool,
+    buffered: bool,
     /// `out` still holds the request from its start.
     whole: bool,
     body: u64,
@@ -57,11 +57,11 @@ impl Outgoing {
             wire: Wire::Http1,
             out: OutBuf::new(buffers),
             frames: Frames::default(),
-            kept: Kept::new(copies, limits.replay_bytes.0),
-            taps: Vec::new(),
+            replay: ReplayBuffer::new(copies, limits.replay_bytes.0),
+            mirrors: Vec::new(),
             framing: Framing::None,
             ended: true,
-            held: false,
+            buffered: false,
             whole: true,
             body: 0,
             body_limit: if limits.body_bytes.0 == 0 { u64::MAX } else { limits.body_bytes.0 as u64 },
@@ -80,43 +80,43 @@ impl Outgoing {
     }
 
     /// Adds a mirror for the body of the next request.
-    pub(super) fn tap(&mut self, tap: Tap) {
-        if let Some((body, trailers)) = self.kept.body().filter(|_| self.held) {
-            body.iter().for_each(|data| tap.push(data));
-            tap.end(trailers);
+    pub(super) fn mirror(&mut self, mirror: MirrorSender) {
+        if let Some((body, trailers)) = self.replay.body().filter(|_| self.buffered) {
+            body.iter().for_each(|data| mirror.push(data));
+            mirror.end(trailers);
         }
-        self.taps.push(tap);
+        self.mirrors.push(mirror);
     }
 
     pub(crate) fn reset(&mut self) {
         self.clear();
-        self.taps.clear();
+        self.mirrors.clear();
     }
 
     fn clear(&mut self) {
         self.out.release();
         self.frames.clear();
-        self.kept.reset();
-        self.held = false;
+        self.replay.reset();
+        self.buffered = false;
         (self.framing, self.ended, self.whole, self.body) = (Framing::None, true, true, 0);
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
-    pub(super) fn hold(&mut self, head: &RequestHead, bytes: usize) -> Result<(), ProxyError> {
+    pub(super) fn start_buffering(&mut self, head: &RequestHead, bytes: usize) -> Result<(), ProxyError> {
         self.start(head)?;
-        self.kept.keep_up_to(bytes);
-        (self.held, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
+        self.replay.keep_up_to(bytes);
+        (self.buffered, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
         Ok(())
     }
 
     /// Whether the request was started with a buffered body.
-    pub(super) fn is_held(&self) -> bool {
-        self.held
+    pub(super) fn is_buffered(&self) -> bool {
+        self.buffered
     }
 
     /// The buffered body.
-    pub(super) fn held(&self) -> Option<Bytes> {
-        let (body, _) = self.kept.body().filter(|_| self.held)?;
+    pub(super) fn buffered(&self) -> Option<Bytes> {
+        let (body, _) = self.replay.body().filter(|_| self.buffered)?;
         Some(match body {
             [one] => one.clone(),
             parts => parts.concat().into(),
@@ -125,7 +125,7 @@ impl Outgoing {
 
     /// Keeps the body for a retry until the response starts, within the limits.
     pub(super) fn keep(&mut self) {
-        self.kept.keep();
+        self.replay.keep();
     }
 
     /// Rewinds the request for an endpoint. False if its start is no longer available.
@@ -144,16 +144,16 @@ impl Outgoing {
             }
             Wire::Http2 => {
                 self.out.release();
-                self.kept.keep(); // an endpoint that refuses a stream has usually received its body already
+                self.replay.keep(); // an endpoint that refuses a stream has usually received its body already
             }
         }
-        self.replay();
+        self.requeue();
         true
     }
 
     /// Queues the body so far again.
-    fn replay(&mut self) {
-        let Some((body, trailers)) = self.kept.body() else { return };
+    fn requeue(&mut self) {
+        let Some((body, trailers)) = self.replay.body() else { return };
         for data in body {
             match (self.wire, self.framing) {
                 (Wire::Http2, _) => self.frames.push(data.clone()),
@@ -193,7 +193,7 @@ impl Outgoing {
     /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
     pub(super) fn awaits_small_body(&self) -> bool {
         let is_small =
-            matches!(self.framing, Framing::Length(length) if length <= READ.min(self.kept.room()) as u64);
+            matches!(self.framing, Framing::Length(length) if length <= READ.min(self.replay.room()) as u64);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.untouched()
     }
 
@@ -203,7 +203,7 @@ impl Outgoing {
     }
 
     fn is_shared(&self) -> bool {
-        self.wire == Wire::Http2 || self.kept.keeps() || !self.taps.is_empty()
+        self.wire == Wire::Http2 || self.replay.keeps() || !self.mirrors.is_empty()
     }
 
     /// Adds body bytes. The endpoint must have accepted the previous ones.
@@ -219,8 +219,8 @@ impl Outgoing {
     /// The same from a shared buffer.
     pub(crate) fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.count(data.len())?;
-        self.kept.push(data.clone());
-        self.taps.iter().for_each(|tap| tap.push(&data));
+        self.replay.push(data.clone());
+        self.mirrors.iter().for_each(|mirror| mirror.push(&data));
         match self.wire {
             Wire::Http1 => self.write(&data),
             Wire::Http2 => self.frames.push(data),
@@ -247,8 +247,8 @@ impl Outgoing {
     /// Ends the body.
     pub(crate) fn end(&mut self, trailers: &Fields) {
         self.ended = true;
-        self.kept.end(trailers);
-        self.taps.iter().for_each(|tap| tap.end(trailers));
+        self.replay.end(trailers);
+        self.mirrors.iter().for_each(|mirror| mirror.end(trailers));
         match self.wire {
             Wire::Http2 => self.frames.end(trailers),
             Wire::Http1 => {
@@ -275,7 +275,7 @@ impl Outgoing {
     /// Whether the request can be sent again: no body has arrived, or all of it was kept.
     pub(crate) fn can_rewind(&self) -> bool {
         let body_began = self.body > 0 || (self.ended && !self.is_bodiless());
-        !body_began || self.kept.keeps()
+        !body_began || self.replay.keeps()
     }
 
     /// Whether nothing has been written to an HTTP/1 endpoint.
@@ -285,13 +285,13 @@ impl Outgoing {
 
     /// The request will not be sent again.
     pub(super) fn commit(&mut self) {
-        self.kept.forget();
+        self.replay.forget();
     }
 
     /// The same, if it has a body and an HTTP/1 endpoint has received part of it. Only a retry policy repeats such
     /// a request.
     pub(super) fn commit_if_written(&mut self) {
-        if self.wire == Wire::Http1 && self.kept.keeps() && !self.untouched() {
+        if self.wire == Wire::Http1 && self.replay.keeps() && !self.untouched() {
             self.commit();
         }
     }

@@ -8,12 +8,12 @@ use portcullis_http1::{Framing, Known};
 use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
 
-use super::attempts::LOOK;
-use super::deadlines::{Deadlines, Silence};
-use super::endpoint::{Endpoint, Passed};
+use super::attempts::DISCONNECT_POLL;
+use super::deadlines::{Deadlines, IdleTimeout};
+use super::endpoint::{BodyProgress, Endpoint};
 use super::filters::RequestFilters;
 use super::response::{BodyWriter, HeadOptions, poll_send_head};
-use super::{Downstream, Surroundings, websocket};
+use super::{ConnectionContext, Downstream, websocket};
 use crate::buffers::READ;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -25,7 +25,7 @@ const GRPC_UNAVAILABLE: &[u8] = b"14";
 
 /// An exchange with one endpoint.
 pub(super) struct Relay<'a, D, E> {
-    around: &'a Surroundings<'a>,
+    ctx: &'a ConnectionContext<'a>,
     scratch: &'a mut Scratch,
     down: &'a mut D,
     record: &'a mut Record,
@@ -37,26 +37,26 @@ pub(super) struct Relay<'a, D, E> {
     endpoint: E,
     deadlines: Deadlines,
     /// Runs while the client neither sends nor reads what is due.
-    client_silence: Silence<u64>,
+    client_idle: IdleTimeout<u64>,
     /// Runs while the endpoint neither reads the request nor responds.
-    endpoint_silence: Silence<((u64, usize), u64)>,
+    endpoint_idle: IdleTimeout<((u64, usize), u64)>,
     state: State,
     /// The endpoint accepts no more of the request. It may still respond.
     send_failed: bool,
     request_sent: bool,
     interim: usize,
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
-    call: bool,
+    is_grpc_call: bool,
 }
 
 /// The state of the endpoint after a successful exchange.
-pub(super) struct Outcome {
+pub(super) struct RelayOutcome {
     /// The response is to be retried. None of it was sent to the client.
-    pub(super) again: bool,
+    pub(super) retry: bool,
     /// The connection is a tunnel now.
     pub(super) switched: bool,
     /// The endpoint accepted the whole request.
-    pub(super) in_step: bool,
+    pub(super) request_complete: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ enum State {
     FilteredBody,
     Flush,
     Switch,
-    Again,
+    Retry,
 }
 
 /// What an exchange waits for.
@@ -78,12 +78,12 @@ enum Waiting {
     /// The endpoint to read.
     Room,
     /// The endpoint to respond, or a filter to finish.
-    Answer,
+    Response,
 }
 
 impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     pub(super) fn new(
-        around: &'a Surroundings<'a>,
+        ctx: &'a ConnectionContext<'a>,
         scratch: &'a mut Scratch,
         down: &'a mut D,
         record: &'a mut Record,
@@ -93,12 +93,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     ) -> Relay<'a, D, E> {
         scratch.input.clear();
         scratch.parser.restart();
-        let call = scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
-        let limits = &around.worker.shared.options.limits;
-        let client_silence = Silence::new(limits.body_timeout, down.progress());
-        let endpoint_silence = Silence::new(limits.upstream_send_timeout, ((0, 0), 0));
+        let is_grpc_call = scratch.request.fields.known_value(Known::ContentType).is_some_and(is_grpc);
+        let limits = &ctx.worker.shared.options.limits;
+        let client_idle = IdleTimeout::new(limits.body_timeout, down.progress());
+        let endpoint_idle = IdleTimeout::new(limits.upstream_send_timeout, ((0, 0), 0));
         Relay {
-            around,
+            ctx,
             scratch,
             down,
             record,
@@ -113,22 +113,22 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             policy,
             endpoint,
             deadlines,
-            client_silence,
-            endpoint_silence,
+            client_idle,
+            endpoint_idle,
             state: State::Head,
             send_failed: false,
             request_sent: false,
             interim: 0,
-            call,
+            is_grpc_call,
         }
     }
 
     /// The endpoint, and its state after the exchange.
-    pub(super) fn into_endpoint(self) -> (E, Outcome) {
-        let outcome = Outcome {
-            again: self.state == State::Again,
+    pub(super) fn into_endpoint(self) -> (E, RelayOutcome) {
+        let outcome = RelayOutcome {
+            retry: self.state == State::Retry,
             switched: self.state == State::Switch,
-            in_step: self.request_sent && !self.send_failed,
+            request_complete: self.request_sent && !self.send_failed,
         };
         (self.endpoint, outcome)
     }
@@ -140,12 +140,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         let sending = self.poll_request(cx)?;
-        let receiving = match self.poll_answer(cx) {
+        let receiving = match self.poll_response(cx) {
             Ok(None) => return Poll::Ready(Ok(())),
             Ok(Some(waiting)) => waiting,
             Err(error) => return Poll::Ready(Err(error)),
         };
-        let client = (sending == Waiting::Client && !self.call) || receiving == Waiting::Client;
+        let client = (sending == Waiting::Client && !self.is_grpc_call) || receiving == Waiting::Client;
         self.poll_deadlines(cx, client, sending == Waiting::Room)
     }
 
@@ -174,7 +174,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 return Ok(Waiting::Client);
             }
         }
-        self.poll_client(cx, Waiting::Answer)
+        self.poll_client(cx, Waiting::Response)
     }
 
     fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
@@ -185,21 +185,21 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// While waiting for the endpoint, a client's disconnect cancels the request.
     fn poll_client(&mut self, cx: &mut Context<'_>, waiting: Waiting) -> Result<Waiting, ProxyError> {
-        match self.down.poll_gone(cx) {
+        match self.down.poll_disconnected(cx) {
             Poll::Ready(gone) => Err(gone),
             Poll::Pending => Ok(waiting),
         }
     }
 
     /// Relays the part of the response that has arrived. `None` at its end.
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         loop {
             let waiting = match self.state {
                 State::Head => self.poll_head(cx)?,
                 State::SendHead => self.poll_send_head(cx)?,
                 State::Body => self.poll_body(cx)?,
                 State::FilteredBody => self.poll_filtered_body(cx)?,
-                State::Again => return Ok(None),
+                State::Retry => return Ok(None),
                 State::Flush | State::Switch => match self.down.poll_flush(cx)? {
                     Poll::Ready(()) => return Ok(None),
                     Poll::Pending => return Ok(Some(Waiting::Client)),
@@ -217,15 +217,15 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     /// Reads a response head. Returns what it waits for, if it is blocked.
     fn poll_head(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         let Poll::Ready(framing) = self.endpoint.poll_head(cx, self.scratch)? else {
-            return Ok(Some(Waiting::Answer));
+            return Ok(Some(Waiting::Response));
         };
         if !self.scratch.response.is_interim() {
             self.begin(framing)?;
             return Ok(None);
         }
         self.interim += 1;
-        if self.interim > self.around.worker.shared.options.limits.interim_responses {
-            return Err(protocol(Stage::ReceiveAnswer));
+        if self.interim > self.ctx.worker.shared.options.limits.interim_responses {
+            return Err(protocol(Stage::ReceiveResponse));
         }
         self.scratch.response.strip_hop_by_hop();
         self.down.interim(&self.scratch.response);
@@ -239,15 +239,15 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         }
         if framing == Framing::Tunnel && !self.request_sent {
             // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
-            return Err(protocol(Stage::ReceiveAnswer));
+            return Err(protocol(Stage::ReceiveResponse));
         }
         if framing == Framing::Tunnel
-            && !websocket::is_answered(&self.scratch.request, &self.scratch.response)
+            && !websocket::is_accepted(&self.scratch.request, &self.scratch.response)
         {
-            return Err(protocol(Stage::ReceiveAnswer));
+            return Err(protocol(Stage::ReceiveResponse));
         }
-        if self.policy.is_some_and(|policy| self.is_wanted_again(policy)) {
-            self.state = State::Again;
+        if self.policy.is_some_and(|policy| self.should_retry(policy)) {
+            self.state = State::Retry;
             return Ok(());
         }
         self.scratch.outgoing.commit();
@@ -260,10 +260,10 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         self.head.request_ended = self.request_sent;
         let response = &mut self.scratch.response;
-        if poll_send_head(cx, self.around, response, self.down, self.record, self.filters, &mut self.head)?
+        if poll_send_head(cx, self.ctx, response, self.down, self.record, self.filters, &mut self.head)?
             .is_pending()
         {
-            return Ok(Some(Waiting::Answer));
+            return Ok(Some(Waiting::Response));
         }
         self.state = match self.head.framing {
             Framing::Tunnel => State::Switch,
@@ -275,7 +275,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Whether the response can and should be retried: its status is listed, or it is a trailers-only gRPC
     /// UNAVAILABLE.
-    fn is_wanted_again(&self, policy: &Retry) -> bool {
+    fn should_retry(&self, policy: &Retry) -> bool {
         let response = &self.scratch.response;
         let unavailable = || response.fields.known_value(Known::GrpcStatus) == Some(GRPC_UNAVAILABLE);
         (policy.codes.contains(&response.status()) || unavailable())
@@ -291,9 +291,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             Poll::Pending => return Ok(Some(Waiting::Client)),
         };
         match self.endpoint.poll_body(cx, self.scratch, room, self.down)? {
-            Poll::Ready(Passed::Data(passed)) => self.record.sent += passed as u64,
-            Poll::Ready(Passed::End) => self.state = State::Flush,
-            Poll::Pending => return Ok(Some(Waiting::Answer)),
+            Poll::Ready(BodyProgress::Data(passed)) => self.record.sent += passed as u64,
+            Poll::Ready(BodyProgress::End) => self.state = State::Flush,
+            Poll::Pending => return Ok(Some(Waiting::Response)),
         }
         Ok(None)
     }
@@ -303,14 +303,14 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         let body = &mut **self.body.get_or_insert_default();
         if body.poll_write(cx, self.down, self.record, self.filters)?.is_pending() {
-            return Ok(Some(if body.is_filtering() { Waiting::Answer } else { Waiting::Client }));
+            return Ok(Some(if body.is_filtering() { Waiting::Response } else { Waiting::Client }));
         }
         if body.is_ended() {
             self.state = State::Flush;
             return Ok(None);
         }
         let received = self.endpoint.poll_body(cx, self.scratch, READ, body)?;
-        Ok(received.is_pending().then_some(Waiting::Answer))
+        Ok(received.is_pending().then_some(Waiting::Response))
     }
 
     /// Fails the exchange when a deadline passes, or when one side has been idle for too long: a client that should
@@ -321,19 +321,20 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         client: bool,
         room: bool,
     ) -> Poll<Result<(), ProxyError>> {
-        let client = self.client_silence.until(client, self.down.progress());
+        let client = self.client_idle.until(client, self.down.progress());
         let progress = (self.scratch.outgoing.progress(), self.endpoint.received());
-        let endpoint = self.endpoint_silence.until(room, progress);
-        let silences =
+        let endpoint = self.endpoint_idle.until(room, progress);
+        let idle_timeouts =
             [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))];
-        let ends = silences.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
-        let look = self.down.is_deaf().then(|| Instant::now() + LOOK);
-        let Some(at) = ends.map(|(at, _)| at).into_iter().chain(look).min() else {
-            self.around.timer.clear();
+        let ends =
+            idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
+        let next_poll = self.down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);
+        let Some(at) = ends.map(|(at, _)| at).into_iter().chain(next_poll).min() else {
+            self.ctx.timer.clear();
             return Poll::Pending;
         };
-        self.around.timer.set_at(at);
-        ready!(self.around.timer.poll_expired(cx));
+        self.ctx.timer.set_at(at);
+        ready!(self.ctx.timer.poll_expired(cx));
         Poll::Ready(Err(match ends {
             Some((_, Reason::ClientTimeout)) => {
                 ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout)
@@ -341,7 +342,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             Some((_, Reason::SendTimeout)) => {
                 ProxyError::upstream(Stage::SendRequest, Replay::Never, Reason::SendTimeout)
             }
-            Some((_, reason)) => ProxyError::upstream(Stage::ReceiveAnswer, Replay::Never, reason),
+            Some((_, reason)) => ProxyError::upstream(Stage::ReceiveResponse, Replay::Never, reason),
             None => return Poll::Pending,
         }))
     }

@@ -11,7 +11,7 @@ use portcullis_routing::is_grpc;
 
 use super::endpoint::BodySink;
 use super::filters::RequestFilters;
-use super::{Downstream, Surroundings, has_body};
+use super::{ConnectionContext, Downstream, has_body};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -32,7 +32,7 @@ pub(super) struct HeadOptions<'a> {
 #[inline]
 pub(super) fn poll_send_head<D: Downstream>(
     cx: &mut Context<'_>,
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     head: &mut ResponseHead,
     down: &mut D,
     record: &mut Record,
@@ -48,21 +48,21 @@ pub(super) fn poll_send_head<D: Downstream>(
     if options.is_local {
         head.fields.push(b"date", http_date().as_bytes());
     }
-    if let Some(name) = around.worker.shared.options.debug_header.as_ref().filter(|_| record.explain) {
+    if let Some(name) = ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.explain) {
         head.fields.set(name.as_str().as_bytes(), record.explanation().as_bytes());
     }
-    advertise_http3(head, around);
+    advertise_http3(head, ctx);
     record.answered(head);
     Poll::Ready(down.begin(head, options.framing, options.request_ended))
 }
 
 /// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
-fn advertise_http3(head: &mut ResponseHead, around: &Surroundings<'_>) {
-    let Some(listener) = &around.client.tls_listener else { return };
-    if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || around.worker.draining() {
+fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
+    let Some(listener) = &ctx.client.tls_listener else { return };
+    if !matches!(listener.protocol, ListenerProtocol::Http3(_)) || ctx.worker.draining() {
         return;
     }
-    if let Some(alt_svc) = around.served.and_then(|served| served.tls.alt_svc(&listener.id)) {
+    if let Some(alt_svc) = ctx.served.and_then(|served| served.tls.alt_svc(&listener.id)) {
         head.fields.set(b"alt-svc", alt_svc);
     }
 }
@@ -127,7 +127,7 @@ impl Local<'_> {
 
 /// Sends a local response, or the one that a response hook replaces it with.
 pub(super) async fn send_local<D: Downstream>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
@@ -147,30 +147,22 @@ pub(super) async fn send_local<D: Downstream>(
         };
         let mut body = BodyWriter::whole(if has_body { data } else { Bytes::new() });
         filters.active.discard_response();
-        around.timer.set(around.worker.shared.options.limits.body_timeout);
+        ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
         let send = poll_fn(|cx| {
             if !down.begun() {
-                ready!(poll_send_head(
-                    cx,
-                    around,
-                    &mut scratch.response,
-                    down,
-                    record,
-                    filters,
-                    &mut options
-                ))?;
+                ready!(poll_send_head(cx, ctx, &mut scratch.response, down, record, filters, &mut options))?;
             }
             ready!(body.poll_write(cx, down, record, filters))?;
             down.poll_flush(cx)
         });
-        let sent = within(around.timer, send).await;
-        around.timer.clear();
+        let sent = within(ctx.timer, send).await;
+        ctx.timer.clear();
         // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
         match filters.take_response().filter(|_| !down.begun()) {
             Some(replacement) => local = replacement,
             None => {
                 return sent
-                    .unwrap_or(Err(ProxyError::downstream(Stage::RelayAnswer, Reason::ClientTimeout)));
+                    .unwrap_or(Err(ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout)));
             }
         }
     }

@@ -9,7 +9,7 @@ use portcullis_routing::{
     Authority, Entry, HeaderSource, Matched, Preflight, Request, Scheme, canonical_path,
 };
 
-use super::Surroundings;
+use super::ConnectionContext;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::tables::rule::CompiledAction;
@@ -17,7 +17,7 @@ use crate::tables::{CompiledRule, Listener, ServedPort};
 use crate::telemetry::Record;
 
 /// The rule that matches a request.
-pub(super) struct Routed<'s> {
+pub(super) struct RouteMatch<'s> {
     pub(super) entry: &'s Arc<Entry<CompiledRule>>,
     /// The length in bytes of the matched path prefix.
     pub(super) prefix_len: Option<usize>,
@@ -37,11 +37,11 @@ impl HeaderSource for Headers<'_> {
 
 /// Finds the rule, and canonicalizes the request's path.
 pub(super) fn route<'s>(
-    around: &Surroundings<'s>,
+    ctx: &ConnectionContext<'s>,
     head: &mut RequestHead,
     record: &mut Record,
-) -> Result<Routed<'s>, ProxyError> {
-    let (routed, changed) = lookup(around, head, record)?;
+) -> Result<RouteMatch<'s>, ProxyError> {
+    let (routed, changed) = lookup(ctx, head, record)?;
     if logged(record) {
         record.rule = Some(Arc::clone(routed.entry));
     }
@@ -52,12 +52,12 @@ pub(super) fn route<'s>(
 }
 
 /// Finds the listener, and canonicalizes the request's path.
-pub(super) fn enter<'s>(
-    around: &Surroundings<'s>,
+pub(super) fn find_listener<'s>(
+    ctx: &ConnectionContext<'s>,
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<&'s Arc<portcullis_model::Listener>, ProxyError> {
-    let Entrance { listener, path, .. } = Entrance::find(around, head, record)?;
+    let RequestTarget { listener, path, .. } = RequestTarget::find(ctx, head, record)?;
     if let Some(path) = changed(path) {
         head.set_path(path.as_bytes());
     }
@@ -65,29 +65,29 @@ pub(super) fn enter<'s>(
 }
 
 /// A request's canonical authority and path, and its listener.
-struct Entrance<'s, 'h> {
+struct RequestTarget<'s, 'h> {
     authority: Authority<'h>,
     path: Cow<'h, str>,
     listener: &'s Arc<Listener>,
 }
 
-impl<'s, 'h> Entrance<'s, 'h> {
+impl<'s, 'h> RequestTarget<'s, 'h> {
     fn find(
-        around: &Surroundings<'s>,
+        ctx: &ConnectionContext<'s>,
         head: &'h RequestHead,
         record: &mut Record,
-    ) -> Result<Entrance<'s, 'h>, ProxyError> {
+    ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
         if head.form() == TargetForm::Authority {
             return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported)); // CONNECT
         }
-        let served = around.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
+        let served = ctx.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
         let authority = Authority::parse(text(head.authority().unwrap_or_default())?).map_err(|_| BAD)?;
         let path = canonical_path(text(head.path())?).map_err(|_| BAD)?;
-        let listener = listener(around, served, &authority.host)?;
+        let listener = listener(ctx, served, &authority.host)?;
         if logged(record) {
             record.listener = Some(Arc::clone(listener.listener()));
         }
-        Ok(Entrance { authority, path, listener })
+        Ok(RequestTarget { authority, path, listener })
     }
 }
 
@@ -108,16 +108,16 @@ fn changed(path: Cow<'_, str>) -> Option<String> {
 
 /// The rule, and the canonical path if it is not the one received.
 fn lookup<'s>(
-    around: &Surroundings<'s>,
+    ctx: &ConnectionContext<'s>,
     head: &RequestHead,
     record: &mut Record,
-) -> Result<(Routed<'s>, Option<String>), ProxyError> {
-    let Entrance { authority, path, listener } = Entrance::find(around, head, record)?;
+) -> Result<(RouteMatch<'s>, Option<String>), ProxyError> {
+    let RequestTarget { authority, path, listener } = RequestTarget::find(ctx, head, record)?;
     let headers = Headers(head);
     let query = text(head.query().unwrap_or_default())?;
     let request = || Ok(Request::new(&authority.host, &path, query, text(head.method_name())?, &headers));
     let announced = match announced(head, &headers) {
-        Some(preflight) => listener.lookup(&request()?.announced(preflight)).filter(answers_preflight),
+        Some(preflight) => listener.lookup(&request()?.announced(preflight)).filter(handles_preflight),
         None => None,
     };
     let preflight = announced.is_some();
@@ -130,7 +130,7 @@ fn lookup<'s>(
             matched
         }
     };
-    let routed = Routed { entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
+    let routed = RouteMatch { entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
     Ok((routed, changed(path)))
 }
 
@@ -141,9 +141,9 @@ fn announced<'h>(head: &RequestHead, headers: &'h Headers<'_>) -> Option<Preflig
 }
 
 /// Whether a rule replies to preflight requests: it has a CORS filter and does not fail all requests.
-fn answers_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
+fn handles_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
     let rule = matched.entry().compiled();
-    rule.treatment.filters.handles_preflight() && !matches!(rule.action, CompiledAction::Fail(_))
+    rule.policy.filters.handles_preflight() && !matches!(rule.action, CompiledAction::Fail(_))
 }
 
 fn logged(record: &Record) -> bool {
@@ -152,16 +152,16 @@ fn logged(record: &Record) -> bool {
 
 /// The listener that matches the host. With TLS it must be the one that SNI selected.
 fn listener<'s>(
-    around: &Surroundings<'_>,
+    ctx: &ConnectionContext<'_>,
     served: &'s ServedPort,
     host: &str,
 ) -> Result<&'s Arc<Listener>, ProxyError> {
-    let found = match &around.client.tls_listener {
+    let found = match &ctx.client.tls_listener {
         Some(connection) => {
             let misdirected = ProxyError::configuration(Reason::Misdirected);
             let found = served.table.listener_on_connection(connection, host).map_err(|_| misdirected)?;
-            if found.is_some_and(|found| demands_certificate(found.listener()))
-                && around.client.admission.is_none()
+            if found.is_some_and(|found| requires_certificate(found.listener()))
+                && ctx.client.admission.is_none()
             {
                 return Err(misdirected); // the connection predates the requirement
             }
@@ -173,7 +173,7 @@ fn listener<'s>(
 }
 
 /// Whether a listener requires a valid client certificate.
-fn demands_certificate(listener: &portcullis_model::Listener) -> bool {
+fn requires_certificate(listener: &portcullis_model::Listener) -> bool {
     let clients = listener.protocol.tls().and_then(|server| server.clients.as_ref());
     clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly)
 }

@@ -54,12 +54,12 @@ impl Downstream for SubrequestClient<'_> {
         Poll::Ready(Ok(()))
     }
 
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        self.down.as_mut().map_or(Poll::Pending, |down| down.poll_gone(cx))
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+        self.down.as_mut().map_or(Poll::Pending, |down| down.poll_disconnected(cx))
     }
 
-    fn is_deaf(&self) -> bool {
-        self.down.as_ref().is_some_and(|down| down.is_deaf())
+    fn reads_paused(&self) -> bool {
+        self.down.as_ref().is_some_and(|down| down.reads_paused())
     }
 
     fn interim(&mut self, _: &ResponseHead) {}

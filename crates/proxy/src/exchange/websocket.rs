@@ -22,7 +22,7 @@ pub(super) fn wants(request: &RequestHead) -> Option<&'static str> {
 }
 
 /// Adds Sec-WebSocket-Accept for an HTTP/2 endpoint, which never saw the key.
-pub(super) fn settle(request: &RequestHead, response: &mut ResponseHead) {
+pub(super) fn add_accept(request: &RequestHead, response: &mut ResponseHead) {
     response.fields.remove_known(Known::ContentLength); // a tunnel has no length
     if let Some(key) = request.fields.get(b"sec-websocket-key") {
         response.fields.set(b"sec-websocket-accept", accept(key).as_bytes());
@@ -34,14 +34,14 @@ pub(super) fn settle(request: &RequestHead, response: &mut ResponseHead) {
 /// An HTTP/1.1 client made the key and verifies the response itself, and other upgrade protocols have no such
 /// check. An HTTP/2 or HTTP/3 client takes no part in the handshake (RFC 8441 §5.1): the key is ours, so we verify.
 /// Otherwise anything that echoes `Upgrade` would get a tunnel.
-pub(super) fn is_answered(request: &RequestHead, response: &ResponseHead) -> bool {
+pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> bool {
     if matches!(request.version(), Version::Http10 | Version::Http11) {
         return true;
     }
     let mut keys = request.fields.get_all(b"sec-websocket-key");
-    let mut answers = response.fields.get_all(b"sec-websocket-accept");
-    match (keys.next(), answers.next(), answers.next()) {
-        (Some(key), Some(answer), None) => answer == accept(key).as_bytes(),
+    let mut accepts = response.fields.get_all(b"sec-websocket-accept");
+    match (keys.next(), accepts.next(), accepts.next()) {
+        (Some(key), Some(value), None) => value == accept(key).as_bytes(),
         _ => false,
     }
 }

@@ -7,8 +7,8 @@ use portcullis_model::{Listener, Locality, Model, Port, Route, Rule, Transport};
 use portcullis_routing::{PortTable, Scheme};
 
 use super::clusters::Clusters;
-use super::rule::Shares;
-use super::samples::samples;
+use super::representatives::representatives;
+use super::rule::WeightedBackends;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::options::ProxyOptions;
 use crate::upstream::{Cluster, EndpointSets, GatewayTls};
@@ -51,7 +51,7 @@ impl Builder {
             config.ports.insert(*address, served);
         }
         config.sinks =
-            Sinks::new(config.samples(&model), &|target| ExportChannel::open(target, &self.clusters));
+            Sinks::new(config.representatives(&model), &|target| ExportChannel::open(target, &self.clusters));
         self.model = model;
         self.config = Arc::new(config);
         Arc::clone(&self.config)
@@ -63,8 +63,8 @@ impl Builder {
     }
 
     /// The clusters whose endpoints have changed since the last call.
-    pub(crate) fn take_settled(&mut self) -> Arc<[Arc<Cluster>]> {
-        self.clusters.take_settled()
+    pub(crate) fn take_updated(&mut self) -> Arc<[Arc<Cluster>]> {
+        self.clusters.take_updated()
     }
 
     /// Compiles a port, reusing its previous version.
@@ -81,19 +81,22 @@ impl Builder {
         let table =
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(before.table.update(port, compile)));
         let changes = port.since(old);
-        let samples = samples(port, &before.samples, &changes);
+        let representatives = representatives(port, &before.representatives, &changes);
         Arc::new(ServedPort {
             table: Arc::clone(table),
-            logs: PortLogs::new(&samples, &|target| ExportChannel::open(target, &self.clusters)),
+            logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
             listener_filters: before.listener_filters.update(&changes, &self.clusters),
             tls: before.tls.update(&changes, transport, self.port_offset),
             l4: before.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::of(listener);
-                Shares::compile(&route.backends, &self.clusters, &gateway, self.workers)
+                WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
-            quic: samples.speaks_quic(),
-            clear: samples.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),
-            samples,
+            quic: representatives.speaks_quic(),
+            clear: representatives
+                .listeners
+                .iter()
+                .any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),
+            representatives,
         })
     }
 

@@ -11,24 +11,24 @@ use crate::upstream::{Cluster, ClusterTargets, EndpointSet, EndpointSets, Gatewa
 
 /// The clusters that rules use, one for each [`GatewayTls`] that a backend is used with.
 pub(crate) struct Clusters {
-    by_backend: RefCell<HashMap<EndpointsKey, Vec<Held>, foldhash::fast::RandomState>>,
+    by_backend: RefCell<HashMap<EndpointsKey, Vec<ClusterEntry>, foldhash::fast::RandomState>>,
     targets: RefCell<Targets>,
     sets: Arc<EndpointSets>,
     /// The proxy's locality.
-    at: Locality,
+    locality: Locality,
     /// Updated clusters that the workers have not been told about yet.
-    settled: Vec<Arc<Cluster>>,
+    updated: Vec<Arc<Cluster>>,
     /// Backends with a cluster that is no longer used.
     dropped: (Sender<EndpointsKey>, Receiver<EndpointsKey>),
     model: Arc<Model>,
 }
 
 /// A cluster and the configuration it was built from.
-struct Held {
+struct ClusterEntry {
     cluster: Weak<Cluster>,
     protocol: UpstreamProtocol,
     /// Its latest definition and endpoints in the model.
-    wanted: Option<Arc<portcullis_model::Cluster>>,
+    definition: Option<Arc<portcullis_model::Cluster>>,
     endpoints: Option<Arc<Endpoints>>,
     /// Shared by all clusters with the same endpoints.
     set: Arc<EndpointSet>,
@@ -37,55 +37,56 @@ struct Held {
 }
 
 impl Clusters {
-    pub(super) fn new(sets: &Arc<EndpointSets>, at: Locality) -> Clusters {
+    pub(super) fn new(sets: &Arc<EndpointSets>, locality: Locality) -> Clusters {
         Clusters {
             by_backend: RefCell::default(),
             targets: RefCell::default(),
             sets: Arc::clone(sets),
-            at,
-            settled: Vec::new(),
+            locality,
+            updated: Vec::new(),
             dropped: channel(),
             model: Arc::default(),
         }
     }
 
     /// Sets the proxy's locality.
-    pub(super) fn locate(&mut self, at: Locality) {
-        if self.at == at {
+    pub(super) fn locate(&mut self, locality: Locality) {
+        if self.locality == locality {
             return;
         }
-        self.at = at;
-        for held in self.by_backend.get_mut().values_mut().flatten().filter(|held| held.is_in(&self.model)) {
-            self.settled.extend(held.settle(&self.at, self.targets.get_mut()));
+        self.locality = locality;
+        for entry in self.by_backend.get_mut().values_mut().flatten().filter(|entry| entry.is_in(&self.model))
+        {
+            self.updated.extend(entry.update_targets(&self.locality, self.targets.get_mut()));
         }
     }
 
     /// The clusters whose endpoints have changed since the last call.
-    pub(super) fn take_settled(&mut self) -> Arc<[Arc<Cluster>]> {
-        std::mem::take(&mut self.settled).into()
+    pub(super) fn take_updated(&mut self) -> Arc<[Arc<Cluster>]> {
+        std::mem::take(&mut self.updated).into()
     }
 
     /// The cluster with this key, for a listener with these TLS settings.
     pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
         let mut by_backend = self.by_backend.borrow_mut();
         let variants = by_backend.entry_ref(&key.endpoints).or_default();
-        let is_it = |held: &&Held| held.protocol == key.protocol && held.gateway == *gateway;
-        if let Some(cluster) = variants.iter().filter(is_it).find_map(|held| held.cluster.upgrade()) {
+        let matches = |entry: &&ClusterEntry| entry.protocol == key.protocol && entry.gateway == *gateway;
+        if let Some(cluster) = variants.iter().filter(matches).find_map(|entry| entry.cluster.upgrade()) {
             return cluster;
         }
         let cluster = Arc::new(Cluster::new(key.clone(), self.dropped.0.clone()));
-        let mut held = Held {
+        let mut entry = ClusterEntry {
             cluster: Arc::downgrade(&cluster),
             protocol: key.protocol,
-            wanted: self.model.clusters.get(key).cloned(),
+            definition: self.model.clusters.get(key).cloned(),
             endpoints: self.model.endpoints.get(&key.endpoints).cloned(),
             set: self.sets.of(&key.endpoints),
             gateway: gateway.clone(),
             tls: None,
         };
-        held.settle(&self.at, &mut self.targets.borrow_mut());
+        entry.update_targets(&self.locality, &mut self.targets.borrow_mut());
         variants.reserve_exact(1); // nearly all backends have one
-        variants.push(held);
+        variants.push(entry);
         cluster
     }
 
@@ -95,18 +96,18 @@ impl Clusters {
         self.sweep(); // clusters that workers have released need no update
         let old = std::mem::replace(&mut self.model, Arc::clone(model));
         let (by_backend, targets) = (self.by_backend.get_mut(), self.targets.get_mut());
-        for (key, wanted) in model.clusters.changed_since(&old.clusters).iter().map(Arc::as_ref) {
+        for (key, definition) in model.clusters.changed_since(&old.clusters).iter().map(Arc::as_ref) {
             let variants = by_backend.get_mut(&key.endpoints).into_iter().flatten();
-            for held in variants.filter(|held| held.protocol == key.protocol) {
-                held.wanted = Some(Arc::clone(wanted));
-                held.endpoints = model.endpoints.get(&key.endpoints).cloned();
-                self.settled.extend(held.settle(&self.at, targets));
+            for entry in variants.filter(|entry| entry.protocol == key.protocol) {
+                entry.definition = Some(Arc::clone(definition));
+                entry.endpoints = model.endpoints.get(&key.endpoints).cloned();
+                self.updated.extend(entry.update_targets(&self.locality, targets));
             }
         }
         for (key, endpoints) in model.endpoints.changed_since(&old.endpoints).iter().map(Arc::as_ref) {
-            for held in by_backend.get_mut(key).into_iter().flatten().filter(|held| held.is_in(model)) {
-                held.endpoints = Some(Arc::clone(endpoints));
-                self.settled.extend(held.settle(&self.at, targets));
+            for entry in by_backend.get_mut(key).into_iter().flatten().filter(|entry| entry.is_in(model)) {
+                entry.endpoints = Some(Arc::clone(endpoints));
+                self.updated.extend(entry.update_targets(&self.locality, targets));
             }
         }
     }
@@ -116,7 +117,7 @@ impl Clusters {
         let by_backend = self.by_backend.get_mut();
         for backend in self.dropped.1.try_iter() {
             let Some(variants) = by_backend.get_mut(&backend) else { continue };
-            variants.retain(|held| held.cluster.strong_count() > 0);
+            variants.retain(|entry| entry.cluster.strong_count() > 0);
             if variants.is_empty() {
                 by_backend.remove(&backend);
                 self.sets.forget(&backend);
@@ -125,39 +126,39 @@ impl Clusters {
     }
 }
 
-impl Held {
+impl ClusterEntry {
     /// A cluster that has left the model stays unchanged for its last requests, because new endpoints may use
     /// another protocol.
     fn is_in(&self, model: &Model) -> bool {
-        self.wanted.as_ref().is_some_and(|wanted| model.clusters.contains_key(&wanted.key))
+        self.definition.as_ref().is_some_and(|definition| model.clusters.contains_key(&definition.key))
     }
 
     /// Updates the cluster's targets and returns it, if it is still in use.
-    fn settle(&mut self, at: &Locality, targets: &mut Targets) -> Option<Arc<Cluster>> {
+    fn update_targets(&mut self, locality: &Locality, targets: &mut Targets) -> Option<Arc<Cluster>> {
         let cluster = self.cluster.upgrade()?;
-        cluster.set_targets(self.targets(at, targets).unwrap_or_default());
+        cluster.set_targets(self.targets(locality, targets).unwrap_or_default());
         Some(cluster)
     }
 
     /// `None` if TLS cannot be set up.
-    fn targets(&mut self, at: &Locality, targets: &mut Targets) -> Option<ClusterTargets> {
-        let wanted = self.wanted.as_ref()?;
-        self.tls = match (&wanted.tls, self.tls.take()) {
+    fn targets(&mut self, locality: &Locality, targets: &mut Targets) -> Option<ClusterTargets> {
+        let definition = self.definition.as_ref()?;
+        self.tls = match (&definition.tls, self.tls.take()) {
             (None, _) => None,
             (Some(tls), Some(known)) if Arc::ptr_eq(&known.0, tls) => Some(known),
             (Some(tls), _) => {
-                let backend = &wanted.key.endpoints;
+                let backend = &definition.key.endpoints;
                 let client = TlsClient::new(tls, self.protocol, &self.gateway).inspect_err(|error| {
                     tracing::error!(%backend, policy = %tls.origin, %error, "TLS cannot be set up");
                 });
                 Some((Arc::clone(tls), Arc::new(client.ok()?)))
             }
         };
-        self.set.update(self.endpoints.as_ref()?, at);
+        self.set.update(self.endpoints.as_ref()?, locality);
         Some(
             targets
                 .of(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client))
-                .with_policy(&wanted.policy),
+                .with_policy(&definition.policy),
         )
     }
 }

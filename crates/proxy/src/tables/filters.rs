@@ -7,7 +7,7 @@ use portcullis_model::{Filter, Listener, ListenerChange, ListenerFilters};
 use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
-use super::rule::{Backend, Refusal};
+use super::rule::{Backend, DirectResponse};
 use crate::reason::Reason;
 use crate::upstream::GatewayTls;
 
@@ -66,7 +66,7 @@ impl BoundChain {
 
 /// The filters of a port's listeners, which run before route matching. An error fails all requests of its listener.
 #[derive(Default)]
-pub(crate) struct ListenerChains(ByListener<Result<Filters, Refusal>>);
+pub(crate) struct ListenerChains(ByListener<Result<Filters, DirectResponse>>);
 
 impl ListenerChains {
     /// The next version, in which only the changed listeners are compiled again.
@@ -86,16 +86,16 @@ impl ListenerChains {
     }
 
     /// The filters of a listener, if it has any.
-    pub(crate) fn of(&self, listener: &Listener) -> Option<&Result<Filters, Refusal>> {
+    pub(crate) fn of(&self, listener: &Listener) -> Option<&Result<Filters, DirectResponse>> {
         self.0.get(&listener.id)
     }
 }
 
-fn compile_listener(listener: &Listener, clusters: &Clusters) -> Result<Filters, Refusal> {
+fn compile_listener(listener: &Listener, clusters: &Clusters) -> Result<Filters, DirectResponse> {
     let filters: Vec<Filter> = match &listener.filters {
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
         ListenerFilters::Fail(failure) => return Err(failure.into()),
     };
     Filters::compile(&filters, clusters, &GatewayTls::of(listener))
-        .map_err(|_| Refusal { status: 500, reason: Reason::FilterUnresolved })
+        .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_model::{L4Route, Listener, ListenerChange, ListenerId, ListenerProtocol};
 use portcullis_routing::{ByListener, L4Entry, L4Table, Scheme};
 
-use crate::tables::rule::Shares;
+use crate::tables::rule::WeightedBackends;
 use crate::upstream::GatewayTls;
 
 /// The listeners of a port that are below HTTP.
@@ -20,7 +20,7 @@ pub(crate) struct L4Port {
 /// A listener with its routes.
 pub(crate) struct L4Listener {
     pub(crate) listener: Arc<Listener>,
-    routes: L4Table<Shares>,
+    routes: L4Table<WeightedBackends>,
 }
 
 impl L4Port {
@@ -28,7 +28,7 @@ impl L4Port {
     pub(crate) fn update(
         &self,
         changes: &[ListenerChange],
-        compile: impl Fn(&Listener, &Arc<L4Route>) -> Shares,
+        compile: impl Fn(&Listener, &Arc<L4Route>) -> WeightedBackends,
     ) -> L4Port {
         let mut next = self.clone();
         for change in changes {
@@ -70,7 +70,7 @@ impl L4Port {
 
 impl L4Listener {
     /// The route that takes a connection, by its server name in canonical form.
-    pub(crate) fn route(&self, server_name: Option<&str>) -> Option<&Arc<L4Entry<Shares>>> {
+    pub(crate) fn route(&self, server_name: Option<&str>) -> Option<&Arc<L4Entry<WeightedBackends>>> {
         self.routes.lookup(server_name)
     }
 }

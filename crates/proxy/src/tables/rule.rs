@@ -17,13 +17,13 @@ use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 /// A rule compiled for one listener.
 #[derive(Debug)]
 pub(crate) struct CompiledRule {
-    pub(crate) treatment: Treatment,
+    pub(crate) policy: RoutePolicy,
     pub(crate) action: CompiledAction,
 }
 
 /// A rule's filters, timeouts and retry policy.
 #[derive(Debug, Default)]
-pub(crate) struct Treatment {
+pub(crate) struct RoutePolicy {
     pub(crate) filters: Filters,
     pub(crate) request_timeout: Option<Duration>,
     pub(crate) backend_timeout: Option<Duration>,
@@ -32,14 +32,14 @@ pub(crate) struct Treatment {
 
 #[derive(Debug)]
 pub(crate) enum CompiledAction {
-    Forward(Shares),
+    Forward(WeightedBackends),
     Redirect(Box<CompiledRedirect>),
-    Fail(Refusal),
+    Fail(DirectResponse),
 }
 
 /// An error response that follows from the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct DirectResponse {
     pub(crate) status: u16,
     pub(crate) reason: Reason,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Backend {
 #[derive(Debug)]
 pub(crate) enum CompiledTarget {
     Cluster(Arc<Cluster>),
-    Fail(Refusal),
+    Fail(DirectResponse),
 }
 
 /// Weighted round robin over a rule's backends, exact over time in every worker.
@@ -63,15 +63,15 @@ pub(crate) enum CompiledTarget {
 /// total are coprime, so `total` requests take each slot once. Their ratio is near the golden ratio, so each
 /// backend's requests are spread evenly.
 #[derive(Debug)]
-pub(crate) struct Shares {
+pub(crate) struct WeightedBackends {
     /// A single backend is stored inline, which avoids a cache miss.
     backends: SmallVec<[Backend; 1]>,
     /// `None` if there is only one backend.
-    turns: Option<Box<Turns>>,
+    round_robin: Option<Box<RoundRobin>>,
 }
 
 #[derive(Debug)]
-struct Turns {
+struct RoundRobin {
     /// The end of each backend's slots.
     ends: Box<[u64]>,
     total: u64,
@@ -101,9 +101,12 @@ impl CompiledRule {
             Filters::compile(local, clusters, &gateway).unwrap_or_default()
         };
         let action = match &rule.action {
-            Action::Forward(forward) => {
-                CompiledAction::Forward(Shares::compile(&forward.backends, clusters, &gateway, workers))
-            }
+            Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
+                &forward.backends,
+                clusters,
+                &gateway,
+                workers,
+            )),
             Action::Redirect(redirect) => {
                 let scheme = Scheme::of(&listener.protocol).unwrap_or(Scheme::Http); // L4 listeners have no rules
                 match CompiledRedirect::compile(redirect, scheme, listener.port, port_offset) {
@@ -120,13 +123,13 @@ impl CompiledRule {
                 Err(error) => (without_services(), CompiledAction::invalid(rule, &error)),
             },
         };
-        let treatment = Treatment {
+        let policy = RoutePolicy {
             filters,
             request_timeout: rule.timeouts.request,
             backend_timeout: rule.timeouts.backend_request,
             retry: rule.retry.clone().map(Box::new),
         };
-        CompiledRule { treatment, action }
+        CompiledRule { policy, action }
     }
 }
 
@@ -134,17 +137,17 @@ impl CompiledAction {
     fn invalid(rule: &Rule, error: &dyn std::error::Error) -> CompiledAction {
         let (route, rule) = (&rule.id.route, rule.id.index);
         tracing::warn!(%route, rule, %error, "invalid rule: its requests get status 500");
-        CompiledAction::Fail(Refusal::RULE_INVALID)
+        CompiledAction::Fail(DirectResponse::RULE_INVALID)
     }
 }
 
-impl Refusal {
-    const RULE_INVALID: Refusal = Refusal { status: 500, reason: Reason::RuleInvalid };
+impl DirectResponse {
+    const RULE_INVALID: DirectResponse = DirectResponse { status: 500, reason: Reason::RuleInvalid };
 }
 
-impl From<&Failure> for Refusal {
-    fn from(failure: &Failure) -> Refusal {
-        Refusal { status: failure.status, reason: failure.reason.into() }
+impl From<&Failure> for DirectResponse {
+    fn from(failure: &Failure) -> DirectResponse {
+        DirectResponse { status: failure.status, reason: failure.reason.into() }
     }
 }
 
@@ -163,7 +166,7 @@ impl Backend {
         let Some(filters) = filters.filter(|filters| filters.request_hooks().is_none()) else {
             return Backend {
                 filters: Filters::default(),
-                target: CompiledTarget::Fail(Refusal::RULE_INVALID),
+                target: CompiledTarget::Fail(DirectResponse::RULE_INVALID),
             };
         };
         Backend {
@@ -176,22 +179,22 @@ impl Backend {
     }
 }
 
-impl Shares {
+impl WeightedBackends {
     pub(crate) fn compile(
         backends: &[WeightedBackend],
         clusters: &Clusters,
         gateway: &GatewayTls,
         workers: usize,
-    ) -> Shares {
+    ) -> WeightedBackends {
         let weighted = backends.iter().filter(|backend| backend.weight > 0);
         let compiled = |backend: &WeightedBackend| {
             (Backend::compile(backend, clusters, gateway), u64::from(backend.weight))
         };
         let (backends, weights): (Vec<Backend>, Vec<u64>) = weighted.map(compiled).unzip();
-        Shares::new(backends, &weights, workers)
+        WeightedBackends::new(backends, &weights, workers)
     }
 
-    fn new(backends: Vec<Backend>, weights: &[u64], workers: usize) -> Shares {
+    fn new(backends: Vec<Backend>, weights: &[u64], workers: usize) -> WeightedBackends {
         let divisor = weights.iter().copied().fold(0, gcd).max(1);
         let mut total = 0;
         let ends = weights.iter().map(|weight| {
@@ -201,8 +204,12 @@ impl Shares {
         let ends: Box<[u64]> = ends.collect();
         let first = |worker: usize| u32::try_from(worker as u64 % total.max(1)).unwrap_or(0);
         let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
-        let turns = || Box::new(Turns { ends, total, stride: stride(total), counts: counts.collect() });
-        Shares { turns: (backends.len() > 1).then(turns), backends: backends.into_iter().collect() }
+        let round_robin =
+            || Box::new(RoundRobin { ends, total, stride: stride(total), counts: counts.collect() });
+        WeightedBackends {
+            round_robin: (backends.len() > 1).then(round_robin),
+            backends: backends.into_iter().collect(),
+        }
     }
 
     /// Whether this cluster is a backend with a weight above 0.
@@ -230,11 +237,11 @@ impl Shares {
     }
 
     fn next_index(&self, worker: usize) -> usize {
-        self.turns.as_ref().map_or(0, |turns| turns.next(worker))
+        self.round_robin.as_ref().map_or(0, |round_robin| round_robin.next(worker))
     }
 }
 
-impl Turns {
+impl RoundRobin {
     fn next(&self, worker: usize) -> usize {
         let Some(Count(count)) = self.counts.get(worker) else { return 0 };
         let number = u64::from(count.load(Ordering::Relaxed));
@@ -261,10 +268,10 @@ fn gcd(a: u64, b: u64) -> u64 {
 mod tests {
     use super::*;
 
-    fn shares(weights: &[u64]) -> Shares {
-        let refusal = Refusal { status: 500, reason: Reason::BackendInvalid };
-        let backend = || Backend { filters: Filters::default(), target: CompiledTarget::Fail(refusal) };
-        Shares::new(weights.iter().map(|_| backend()).collect(), weights, 2)
+    fn backends(weights: &[u64]) -> WeightedBackends {
+        let response = DirectResponse { status: 500, reason: Reason::BackendInvalid };
+        let backend = || Backend { filters: Filters::default(), target: CompiledTarget::Fail(response) };
+        WeightedBackends::new(weights.iter().map(|_| backend()).collect(), weights, 2)
     }
 
     /// With thousands of rules, a rule is rarely in the cache when its request arrives.
@@ -279,13 +286,13 @@ mod tests {
         for weights in
             [&[1, 1][..], &[90, 10], &[1, 2, 3], &[7, 1, 1, 1], &[1_000_000, 999_999], &[5, 10, 15]]
         {
-            let shares = shares(weights);
+            let backends = backends(weights);
             let divisor = weights.iter().copied().fold(0, gcd);
             let total: u64 = weights.iter().sum::<u64>() / divisor;
             for _cycle in 0..2 {
                 let mut seen = vec![0u64; weights.len()];
                 for _ in 0..total {
-                    seen[shares.next_index(0)] += 1;
+                    seen[backends.next_index(0)] += 1;
                 }
                 let expected: Vec<u64> = weights.iter().map(|weight| weight / divisor).collect();
                 assert_eq!(seen, expected);
@@ -295,10 +302,10 @@ mod tests {
 
     #[test]
     fn backends_are_interleaved_evenly() {
-        let shares = shares(&[9, 1]);
-        let turns: Vec<usize> = (0..40).map(|_| shares.next_index(1)).collect();
-        for ten in turns.windows(12) {
-            assert!(ten.contains(&1), "{turns:?}");
+        let backends = backends(&[9, 1]);
+        let round_robin: Vec<usize> = (0..40).map(|_| backends.next_index(1)).collect();
+        for ten in round_robin.windows(12) {
+            assert!(ten.contains(&1), "{round_robin:?}");
         }
     }
 }

@@ -122,7 +122,7 @@ impl Health {
 
     /// An exchange with it, or a connection to it, has failed, for whatever reason.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
-        if error.is_the_endpoints() {
+        if error.is_endpoint_failure() {
             self.failed();
         }
     }

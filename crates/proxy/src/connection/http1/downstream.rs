@@ -37,7 +37,7 @@ pub(super) struct Http1 {
     /// The connection ends with this exchange.
     closes: bool,
     /// The response's framing, once its head was sent.
-    answer: Option<Framing>,
+    response_framing: Option<Framing>,
     /// The end of the response is buffered or written.
     complete: bool,
     /// The whole response has been written to the socket.
@@ -60,7 +60,7 @@ impl Http1 {
             method: Method::Get,
             half_closed: false,
             closes: false,
-            answer: None,
+            response_framing: None,
             complete: false,
             ended: false,
             moved: 0,
@@ -72,7 +72,7 @@ impl Http1 {
         self.decoder.start(head.framing());
         (self.version, self.method) = (head.version(), head.method());
         self.closes = !head.keep_alive();
-        (self.answer, self.complete, self.ended) = (None, false, false);
+        (self.response_framing, self.complete, self.ended) = (None, false, false);
     }
 
     /// Closes the connection after this exchange.
@@ -105,7 +105,7 @@ impl Http1 {
 
     /// Ends the connection so that the client can tell that the response is truncated, even if it is delimited by
     /// the close.
-    pub(super) fn cut(self) {
+    pub(super) fn abort(self) {
         if matches!(self.stream, Stream::Clear(_)) {
             self.stream.reset();
         }
@@ -175,21 +175,21 @@ impl Downstream for Http1 {
     }
 
     /// A client that half-closes still wants the response. Only a reset means that it is gone.
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         while !self.half_closed && self.input.filled().len() < READ {
             match self.poll_fill(cx, READ) {
                 Poll::Ready(Ok(_)) => {}
-                Poll::Ready(Err(_)) => return Poll::Ready(gone(Stage::RelayAnswer)),
+                Poll::Ready(Err(_)) => return Poll::Ready(gone(Stage::RelayResponse)),
                 Poll::Pending => break,
             }
         }
-        if self.is_deaf() && self.stream.is_broken() {
-            return Poll::Ready(gone(Stage::RelayAnswer));
+        if self.reads_paused() && self.stream.is_broken() {
+            return Poll::Ready(gone(Stage::RelayResponse));
         }
         Poll::Pending
     }
 
-    fn is_deaf(&self) -> bool {
+    fn reads_paused(&self) -> bool {
         self.half_closed || self.input.filled().len() >= READ
     }
 
@@ -208,7 +208,7 @@ impl Downstream for Http1 {
             || !(request_ended && self.decoder.is_ended());
         let field = self.connection_field(framing);
         write_response(self.out.tail(), head, framing, field, b"");
-        self.answer = Some(framing);
+        self.response_framing = Some(framing);
         Ok(())
     }
 
@@ -220,18 +220,20 @@ impl Downstream for Http1 {
     }
 
     fn pass(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
-        if data.len() <= READ || !matches!(self.answer, Some(Framing::Length(_) | Framing::UntilClose)) {
+        if data.len() <= READ
+            || !matches!(self.response_framing, Some(Framing::Length(_) | Framing::UntilClose))
+        {
             return self.data(data);
         }
         let before = self.out.pending() + data.len();
-        self.out.write_through(cx, &mut self.stream, data).map_err(|_| gone(Stage::RelayAnswer))?;
+        self.out.write_through(cx, &mut self.stream, data).map_err(|_| gone(Stage::RelayResponse))?;
         self.moved += (before - self.out.pending()) as u64;
         Ok(())
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
         self.out.forget_written(); // or the buffer would grow with a client that never quite catches up
-        match self.answer {
+        match self.response_framing {
             Some(Framing::Chunked) => write_chunk(self.out.tail(), data),
             Some(Framing::Length(_) | Framing::UntilClose) => self.out.tail().extend_from_slice(data),
             _ => {}
@@ -240,7 +242,7 @@ impl Downstream for Http1 {
     }
 
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
-        if self.answer == Some(Framing::Chunked) {
+        if self.response_framing == Some(Framing::Chunked) {
             let none = Fields::new();
             write_last_chunk(self.out.tail(), trailers.unwrap_or(&none));
         }
@@ -252,17 +254,17 @@ impl Downstream for Http1 {
         let before = self.out.pending();
         let written = self.out.poll_write(cx, &mut self.stream);
         self.moved += (before - self.out.pending()) as u64;
-        std::task::ready!(written).map_err(|_| gone(Stage::RelayAnswer))?;
+        std::task::ready!(written).map_err(|_| gone(Stage::RelayResponse))?;
         // Even if the buffer was empty: TLS may still hold records for which the socket had no room.
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
-        std::task::ready!(flushed).map_err(|_| gone(Stage::RelayAnswer))?;
+        std::task::ready!(flushed).map_err(|_| gone(Stage::RelayResponse))?;
         self.out.release();
         self.ended = self.complete;
         Poll::Ready(Ok(()))
     }
 
     fn begun(&self) -> bool {
-        self.answer.is_some()
+        self.response_framing.is_some()
     }
 
     fn progress(&self) -> u64 {

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use portcullis_http1::{HeadError, RequestParser};
 
 use super::downstream::Http1;
-use super::{LONG, parser};
+use super::{NO_TIMEOUT, parser};
 use crate::connection::{Connection, PREFACE};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -18,26 +18,26 @@ pub(super) enum Next {
     /// The HTTP/2 preface, and whatever was read with it.
     Http2(Vec<u8>),
     /// An invalid request, or one that arrived too slowly.
-    Refused(Refused),
+    Rejected(Rejection),
     /// The connection was closed or timed out while idle.
     End,
 }
 
 /// The response to an invalid request.
-pub(super) struct Refused {
+pub(super) struct Rejection {
     pub(super) status: u16,
     pub(super) reason: Reason,
 }
 
-impl From<HeadError> for Refused {
-    fn from(error: HeadError) -> Refused {
+impl From<HeadError> for Rejection {
+    fn from(error: HeadError) -> Rejection {
         let status = error.status();
-        Refused { status, reason: if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest } }
+        Rejection { status, reason: if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest } }
     }
 }
 
 /// The state of reading a head.
-struct Reading<'a> {
+struct HeadReader<'a> {
     connection: &'a Connection,
     parser: RequestParser,
     /// Part of the head has arrived, so the head timeout is running.
@@ -53,9 +53,9 @@ pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool
     let limits = &connection.worker.shared.options.limits;
     if !first {
         let idle = limits.idle_timeout;
-        connection.timer.set(if idle.is_zero() { LONG } else { idle });
+        connection.timer.set(if idle.is_zero() { NO_TIMEOUT } else { idle });
     }
-    let mut reading = Reading {
+    let mut reader = HeadReader {
         connection,
         parser: parser(connection),
         begun: first, // the first head's timeout starts at accept
@@ -63,12 +63,12 @@ pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool
         noticed_drain: false,
         scratch: None,
     };
-    let next = poll_fn(|cx| reading.poll(cx, http1)).await;
+    let next = poll_fn(|cx| reader.poll(cx, http1)).await;
     connection.timer.clear();
     next
 }
 
-impl Reading<'_> {
+impl HeadReader<'_> {
     fn poll(&mut self, cx: &mut Context<'_>, http1: &mut Http1) -> Poll<Next> {
         let limits = &self.connection.worker.shared.options.limits;
         loop {
@@ -83,7 +83,10 @@ impl Reading<'_> {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 // A truncated head. The client may have only half-closed, so it gets a response.
                 Poll::Ready(Ok(_)) if !http1.input.is_empty() => {
-                    return Poll::Ready(Next::Refused(Refused { status: 400, reason: Reason::BadRequest }));
+                    return Poll::Ready(Next::Rejected(Rejection {
+                        status: 400,
+                        reason: Reason::BadRequest,
+                    }));
                 }
                 Poll::Ready(_) => return Poll::Ready(Next::End),
                 Poll::Pending => return self.poll_timeout(cx, http1),
@@ -113,7 +116,7 @@ impl Reading<'_> {
                 self.scratch = Some(scratch);
                 None
             }
-            Err(error) => Some(Next::Refused(error.into())),
+            Err(error) => Some(Next::Rejected(error.into())),
         }
     }
 
@@ -128,7 +131,7 @@ impl Reading<'_> {
             if http1.input.is_empty() {
                 Next::End
             } else {
-                Next::Refused(Refused { status: 408, reason: Reason::ClientTimeout })
+                Next::Rejected(Rejection { status: 408, reason: Reason::ClientTimeout })
             }
         })
     }

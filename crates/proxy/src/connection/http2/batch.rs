@@ -15,7 +15,7 @@ use crate::buffers::{Buffers, OutBuf, READ};
 use crate::stream::Stream;
 
 /// The most bytes that are buffered before a write. One more frame may come on top.
-const GATHERED: usize = 2 * READ;
+const MAX_BATCH_BYTES: usize = 2 * READ;
 
 /// A client's connection, shared by `h2` and by the task that delimits the batches.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ impl AsyncRead for Batched {
 impl AsyncWrite for Batched {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let mut batch = self.0.borrow_mut();
-        if batch.out.pending() >= GATHERED {
+        if batch.out.pending() >= MAX_BATCH_BYTES {
             ready!(batch.poll_send(cx))?;
         }
         batch.out.append(buf);

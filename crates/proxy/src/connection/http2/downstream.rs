@@ -20,7 +20,7 @@ pub(super) struct Http2 {
     respond: SendResponse<Bytes>,
     body: RecvStream,
     /// The response body, once the head was sent. `None` if there is no body.
-    answer: Option<SendStream<Bytes>>,
+    send_stream: Option<SendStream<Bytes>>,
     begun: bool,
     ended: bool,
     /// The latest bytes, held back so that END_STREAM can be sent with them.
@@ -40,7 +40,7 @@ impl Http2 {
         Http2 {
             respond,
             body,
-            answer: None,
+            send_stream: None,
             begun: false,
             ended: false,
             last: None,
@@ -52,7 +52,7 @@ impl Http2 {
 
     /// The tunnel that the stream has become.
     pub(super) fn into_tunnel(self) -> Option<Tunneled> {
-        Some(Tunneled::new(self.body, self.answer?, Bytes::new()))
+        Some(Tunneled::new(self.body, self.send_stream?, Bytes::new()))
     }
 
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
@@ -61,13 +61,13 @@ impl Http2 {
         *response.status_mut() = StatusCode::OK;
         response.headers_mut().remove(SEC_WEBSOCKET_ACCEPT);
         let sent = self.respond.send_response(response, false);
-        self.answer = Some(sent.map_err(|_| gone(Stage::RelayAnswer))?);
+        self.send_stream = Some(sent.map_err(|_| gone(Stage::RelayResponse))?);
         self.begun = true;
         Ok(())
     }
 
     /// Responds to an invalid request.
-    pub(super) fn refuse(&mut self, status: u16) {
+    pub(super) fn reject(&mut self, status: u16) {
         let mut response = Response::new(());
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
         // It does not matter if the client has disconnected.
@@ -81,21 +81,21 @@ impl Http2 {
 
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
     /// response is truncated.
-    pub(super) fn cut(&mut self, code: Option<Http2Reason>) {
+    pub(super) fn abort(&mut self, code: Option<Http2Reason>) {
         if self.ended {
             return;
         }
         let code = code.map_or(Http2Reason::INTERNAL_ERROR, http2::passed_on);
-        match &mut self.answer {
-            Some(answer) => answer.send_reset(code),
+        match &mut self.send_stream {
+            Some(send_stream) => send_stream.send_reset(code),
             None => self.respond.send_reset(code),
         }
     }
 
     fn send(&mut self, data: Bytes, end: bool) -> Result<(), ProxyError> {
-        let Some(answer) = &mut self.answer else { return Ok(()) };
+        let Some(send_stream) = &mut self.send_stream else { return Ok(()) };
         self.moved += data.len() as u64;
-        answer.send_data(data, end).map_err(|_| gone(Stage::RelayAnswer))
+        send_stream.send_data(data, end).map_err(|_| gone(Stage::RelayResponse))
     }
 
     fn send_last(&mut self) -> Result<(), ProxyError> {
@@ -137,17 +137,17 @@ impl Downstream for Http2 {
         Poll::Ready(Ok(()))
     }
 
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        let reset = match &mut self.answer {
-            Some(answer) => answer.poll_reset(cx),
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+        let reset = match &mut self.send_stream {
+            Some(send_stream) => send_stream.poll_reset(cx),
             None if self.begun => return Poll::Pending,
             None => self.respond.poll_reset(cx),
         };
-        reset.map(|_| gone(Stage::RelayAnswer))
+        reset.map(|_| gone(Stage::RelayResponse))
     }
 
     /// Frames are always read, so a reset is always noticed.
-    fn is_deaf(&self) -> bool {
+    fn reads_paused(&self) -> bool {
         false
     }
 
@@ -161,7 +161,7 @@ impl Downstream for Http2 {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.
             (true, _) if (200..300).contains(&head.status()) => {
-                let (stage, reason) = (Stage::ReceiveAnswer, Reason::UpstreamProtocol);
+                let (stage, reason) = (Stage::ReceiveResponse, Reason::UpstreamProtocol);
                 return Err(ProxyError::upstream(stage, Replay::Never, reason));
             }
             _ => {}
@@ -169,23 +169,23 @@ impl Downstream for Http2 {
         let empty = matches!(body, Framing::None | Framing::Length(0));
         let ended = empty || !has_body(self.method, head.status());
         let sent = self.respond.send_response(response(head), ended);
-        let answer = sent.map_err(|_| gone(Stage::RelayAnswer))?;
+        let send_stream = sent.map_err(|_| gone(Stage::RelayResponse))?;
         (self.begun, self.ended) = (true, ended);
-        self.answer = (!ended).then_some(answer);
+        self.send_stream = (!ended).then_some(send_stream);
         Ok(())
     }
 
     fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        let Some(answer) = &mut self.answer else { return Poll::Ready(Ok(READ)) };
+        let Some(send_stream) = &mut self.send_stream else { return Poll::Ready(Ok(READ)) };
         let held = self.last.as_ref().map_or(0, Bytes::len);
-        answer.reserve_capacity(held + READ);
-        while answer.capacity() <= held {
-            match ready!(answer.poll_capacity(cx)) {
+        send_stream.reserve_capacity(held + READ);
+        while send_stream.capacity() <= held {
+            match ready!(send_stream.poll_capacity(cx)) {
                 Some(Ok(_)) => {}
-                _ => return Poll::Ready(Err(gone(Stage::RelayAnswer))),
+                _ => return Poll::Ready(Err(gone(Stage::RelayResponse))),
             }
         }
-        Poll::Ready(Ok(answer.capacity() - held))
+        Poll::Ready(Ok(send_stream.capacity() - held))
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
@@ -194,7 +194,7 @@ impl Downstream for Http2 {
 
     fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.send_last()?;
-        self.last = self.answer.is_some().then_some(data);
+        self.last = self.send_stream.is_some().then_some(data);
         Ok(())
     }
 
@@ -207,8 +207,8 @@ impl Downstream for Http2 {
             Some(trailers) => {
                 self.send_last()?;
                 let trailers = http2::headers(trailers, None);
-                let sent = self.answer.as_mut().map(|answer| answer.send_trailers(trailers));
-                sent.unwrap_or(Ok(())).map_err(|_| gone(Stage::RelayAnswer))
+                let sent = self.send_stream.as_mut().map(|send_stream| send_stream.send_trailers(trailers));
+                sent.unwrap_or(Ok(())).map_err(|_| gone(Stage::RelayResponse))
             }
             None => {
                 let last = self.last.take().unwrap_or_default();

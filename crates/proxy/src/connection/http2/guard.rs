@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The window in which frames are counted.
-const SPAN: Duration = Duration::from_secs(10);
+const WINDOW: Duration = Duration::from_secs(10);
 /// A frame's header, in bytes (RFC 9113 §4.1).
 const HEADER: usize = 9;
 
@@ -22,31 +22,31 @@ const END_HEADERS: u8 = 0x4;
 
 /// The frame types that carry a request or its flow control: DATA, HEADERS, RST_STREAM, WINDOW_UPDATE. `h2` and
 /// [`ResetCounter`](crate::connection::resets::ResetCounter) limit these.
-const WORK: [u8; 4] = [0x0, HEADERS, 0x3, 0x8];
+const REQUEST_FRAMES: [u8; 4] = [0x0, HEADERS, 0x3, 0x8];
 
 /// A connection whose frames are counted as they come in.
-pub(super) struct Guard<S> {
+pub(super) struct FloodGuard<S> {
     stream: S,
     frames: Frames,
-    seen: Rc<Seen>,
+    stats: Rc<FrameStats>,
 }
 
 /// What the guard has observed, for the connection's task to act on.
-pub(super) struct Seen {
+pub(super) struct FrameStats {
     flooded: Cell<bool>,
-    heard: Cell<Instant>,
+    last_read: Cell<Instant>,
     head_since: Cell<Option<Instant>>,
 }
 
-impl Seen {
+impl FrameStats {
     /// Whether the client is flooding. Nothing more is read then.
     pub(super) fn flooded(&self) -> bool {
         self.flooded.get()
     }
 
     /// When data was last received.
-    pub(super) fn heard(&self) -> Instant {
-        self.heard.get()
+    pub(super) fn last_read(&self) -> Instant {
+        self.last_read.get()
     }
 
     /// When the unfinished header block started, if there is one. No other frame can arrive until it ends.
@@ -55,32 +55,35 @@ impl Seen {
     }
 }
 
-impl<S> Guard<S> {
+impl<S> FloodGuard<S> {
     /// `prefix` is how many bytes come before the first frame.
-    pub(super) fn new(stream: S, prefix: usize, limit: usize) -> Guard<S> {
-        let seen =
-            Seen { flooded: Cell::new(false), heard: Cell::new(Instant::now()), head_since: Cell::new(None) };
-        Guard { stream, frames: Frames::new(prefix, limit), seen: Rc::new(seen) }
+    pub(super) fn new(stream: S, prefix: usize, limit: usize) -> FloodGuard<S> {
+        let stats = FrameStats {
+            flooded: Cell::new(false),
+            last_read: Cell::new(Instant::now()),
+            head_since: Cell::new(None),
+        };
+        FloodGuard { stream, frames: Frames::new(prefix, limit), stats: Rc::new(stats) }
     }
 
-    pub(super) fn seen(&self) -> Rc<Seen> {
-        Rc::clone(&self.seen)
+    pub(super) fn stats(&self) -> Rc<FrameStats> {
+        Rc::clone(&self.stats)
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guard<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for FloodGuard<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.seen.flooded() {
+        if this.stats.flooded() {
             return Poll::Pending;
         }
         let before = buf.filled().len();
         ready!(Pin::new(&mut this.stream).poll_read(cx, buf))?;
         this.frames.pass(buf.filled().get(before..).unwrap_or_default());
-        this.seen.head_since.set(this.frames.head_since);
-        this.seen.heard.set(Instant::now());
+        this.stats.head_since.set(this.frames.head_since);
+        this.stats.last_read.set(Instant::now());
         if this.frames.exceeded() {
-            this.seen.flooded.set(true);
+            this.stats.flooded.set(true);
             buf.set_filled(before);
             cx.waker().wake_by_ref(); // so that the connection's task notices
             return Poll::Pending;
@@ -89,7 +92,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guard<S> {
     }
 }
 
-crate::stream::writes_pass!(Guard);
+crate::stream::writes_pass!(FloodGuard);
 
 /// Finds frame boundaries in a byte stream, counts control frames and times header blocks.
 struct Frames {
@@ -162,10 +165,10 @@ impl Frames {
             self.in_head |= kind == HEADERS;
             self.ends_head = flags & END_HEADERS != 0;
         }
-        if WORK.contains(&kind) {
+        if REQUEST_FRAMES.contains(&kind) {
             return;
         }
-        if self.count == 0 || self.since.elapsed() > SPAN {
+        if self.count == 0 || self.since.elapsed() > WINDOW {
             (self.since, self.count) = (Instant::now(), 0);
         }
         self.count += 1;
@@ -191,10 +194,10 @@ mod tests {
         let bytes =
             [b"preface".to_vec(), frame(4, b""), frame(1, b"\x06\x06\x06"), frame(6, &[6; 8]), frame(0, b"")]
                 .concat();
-        for cut in 1..bytes.len() {
+        for piece_size in 1..bytes.len() {
             let mut frames = Frames::new(7, 10);
-            bytes.chunks(cut).for_each(|part| frames.pass(part));
-            assert_eq!(frames.count, 2, "{cut}");
+            bytes.chunks(piece_size).for_each(|part| frames.pass(part));
+            assert_eq!(frames.count, 2, "{piece_size}");
         }
     }
 

@@ -10,15 +10,15 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 
 /// Why a head was rejected.
-pub(super) struct Refused {
+pub(super) struct Rejection {
     pub(super) status: u16,
     pub(super) reason: Reason,
 }
 
-impl From<HeadError> for Refused {
-    fn from(error: HeadError) -> Refused {
+impl From<HeadError> for Rejection {
+    fn from(error: HeadError) -> Rejection {
         let status = error.status();
-        Refused { status, reason: if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest } }
+        Rejection { status, reason: if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest } }
     }
 }
 
@@ -30,7 +30,7 @@ pub(super) fn read(
     body: &RecvStream,
     limits: &Limits,
     nonce: impl FnOnce() -> [u8; 16],
-) -> Result<(), Refused> {
+) -> Result<(), Rejection> {
     let protocol = parts.extensions.get::<Protocol>().map(Protocol::as_str);
     let connect = parts.method == http::Method::CONNECT && protocol.is_none();
     // Without `:authority` (Host may replace it, RFC 9113 §8.3.1), `h2` validates `:scheme` but does not expose it.
@@ -45,7 +45,7 @@ pub(super) fn read(
     match protocol {
         None => head.start_multiplexed(Version::Http2, pseudo)?,
         Some(WEBSOCKET) => head.start_extended_connect(Version::Http2, pseudo, WEBSOCKET.as_bytes())?,
-        Some(_) => return Err(Refused { status: 501, reason: Reason::Unsupported }),
+        Some(_) => return Err(Rejection { status: 501, reason: Reason::Unsupported }),
     }
     for (name, value) in &parts.headers {
         head.fields.push(name.as_str().as_bytes(), value.as_bytes());

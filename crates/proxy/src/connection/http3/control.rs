@@ -6,9 +6,9 @@ use std::task::Poll;
 
 use quinn::{SendStream, StoppedError, VarInt};
 
-use super::frame::{Code, kind, write_header, write_number};
-use super::one_way::CONTROL;
+use super::frame::{Code, kind, write_header, write_varint};
 use super::settings;
+use super::unidirectional::CONTROL;
 use crate::limits::Limits;
 
 /// The GOAWAY ID that excludes no stream yet (RFC 9114 §5.2).
@@ -28,7 +28,7 @@ impl Control {
     /// Queues the stream type and our SETTINGS.
     pub(super) fn new(stream: SendStream, limits: &Limits) -> Control {
         let (mut out, settings) = (Vec::new(), settings::ours(limits));
-        write_number(&mut out, CONTROL);
+        write_varint(&mut out, CONTROL);
         write_header(&mut out, kind::SETTINGS, settings.len());
         out.extend_from_slice(&settings);
         Control { stopped: Box::pin(stream.stopped()), stream, out }
@@ -37,7 +37,7 @@ impl Control {
     /// Queues a GOAWAY: requests from this stream ID on are not processed.
     pub(super) fn goaway(&mut self, stream: u64) {
         let mut payload = Vec::new();
-        write_number(&mut payload, stream);
+        write_varint(&mut payload, stream);
         write_header(&mut self.out, kind::GOAWAY, payload.len());
         self.out.extend_from_slice(&payload);
     }

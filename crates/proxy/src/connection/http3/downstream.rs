@@ -17,8 +17,8 @@ pub(super) use self::tunnel::Tunnel;
 use super::Shared;
 use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
-use super::receive::{Broken, Part, Receiving};
-use super::section::{self, Refused};
+use super::receive::{Part, ReceiveError, RequestReceiver};
+use super::section::{self, Rejection};
 use crate::buffers::READ;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -27,7 +27,7 @@ use crate::reason::Reason;
 /// A stream and the state of its exchange.
 pub(super) struct Http3<'s> {
     send: SendStream,
-    receiving: Receiving,
+    receiver: RequestReceiver,
     shared: &'s Shared,
     stopped: Stopped,
     /// The client has stopped reading.
@@ -38,13 +38,13 @@ pub(super) struct Http3<'s> {
     ended: bool,
     finished: bool,
     /// The stream was reset, so no acknowledgement will come.
-    cut: bool,
+    was_reset: bool,
     method: Method,
     /// The request is an extended CONNECT (RFC 9220).
     connect: bool,
     trailers: Fields,
     /// The bytes still missing from the request's Content-Length.
-    owed: Option<u64>,
+    remaining_body: Option<u64>,
     /// The client's protocol violation, for which the connection must be closed.
     broken: Option<Code>,
     moved: u64,
@@ -61,36 +61,36 @@ fn malformed(stage: Stage) -> ProxyError {
 impl<'s> Http3<'s> {
     pub(super) fn new(
         send: SendStream,
-        receiving: Receiving,
+        receiver: RequestReceiver,
         head: &RequestHead,
         shared: &'s Shared,
     ) -> Http3<'s> {
-        let owed = match head.framing() {
+        let remaining_body = match head.framing() {
             Framing::Length(length) => Some(length),
             _ => None,
         };
         Http3 {
             stopped: Box::pin(send.stopped()),
             send,
-            receiving,
+            receiver,
             shared,
             gone: false,
             out: VecDeque::new(),
             begun: false,
             ended: false,
             finished: false,
-            cut: false,
+            was_reset: false,
             method: head.method(),
             connect: head.upgrade().is_some(),
             trailers: Fields::new(),
-            owed,
+            remaining_body,
             broken: None,
             moved: 0,
         }
     }
 
     /// Responds to an invalid request.
-    pub(super) fn refuse(&mut self, status: u16) {
+    pub(super) fn reject(&mut self, status: u16) {
         match self.push_section(Some(status), &Fields::new()) {
             Ok(()) => (self.begun, self.ended) = (true, true),
             Err(_) => self.reset(Code::Internal),
@@ -109,7 +109,7 @@ impl<'s> Http3<'s> {
 
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
     /// response is truncated.
-    pub(super) fn cut(&mut self, error: &ProxyError) {
+    pub(super) fn abort(&mut self, error: &ProxyError) {
         let code = match (error.reason, error.code) {
             (Reason::BadRequest, _) => Code::Message,
             (_, Some(Http2Reason::CANCEL)) => Code::RequestCancelled,
@@ -121,20 +121,20 @@ impl<'s> Http3<'s> {
     }
 
     pub(super) fn reset(&mut self, code: Code) {
-        self.receiving.stop(code);
+        self.receiver.stop(code);
         if !self.ended {
             // It does not matter if the client has disconnected.
             let _ = self.send.reset(code.into());
-            (self.ended, self.finished, self.cut) = (true, true, true);
+            (self.ended, self.finished, self.was_reset) = (true, true, true);
         }
     }
 
     /// Resolves when the client has acknowledged the whole response, or has stopped it. It does not wait for the
     /// rest of the request (RFC 9114 §4.1).
     pub(super) async fn delivered(&mut self) {
-        self.receiving.stop(Code::NoError);
+        self.receiver.stop(Code::NoError);
         let written = std::future::poll_fn(|cx| self.poll_flush(cx)).await;
-        if written.is_ok() && !self.gone && !self.cut {
+        if written.is_ok() && !self.gone && !self.was_reset {
             // Either way the stream has ended.
             let _ = self.stopped.as_mut().await;
         }
@@ -142,8 +142,8 @@ impl<'s> Http3<'s> {
 
     /// A section that exceeds the client's limit is not sent (RFC 9114 §4.2.2).
     fn push_section(&mut self, status: Option<u16>, fields: &Fields) -> Result<(), ProxyError> {
-        if section::size(status, fields) > self.shared.takes.get() {
-            return Err(ProxyError::downstream(Stage::RelayAnswer, Reason::AnswerTooLarge));
+        if section::size(status, fields) > self.shared.max_section_size.get() {
+            return Err(ProxyError::downstream(Stage::RelayResponse, Reason::AnswerTooLarge));
         }
         let section = section::write(status, fields);
         let mut frame = Vec::with_capacity(section.len() + 16);
@@ -166,7 +166,7 @@ impl<'s> Http3<'s> {
     fn poll_out(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         while !self.out.is_empty() {
             let written = ready!(pin!(self.send.write_chunks(self.out.make_contiguous())).poll(cx));
-            let written = written.map_err(|_| gone(Stage::RelayAnswer))?;
+            let written = written.map_err(|_| gone(Stage::RelayResponse))?;
             self.out.drain(..written.chunks);
         }
         Poll::Ready(Ok(()))
@@ -175,17 +175,17 @@ impl<'s> Http3<'s> {
     fn take(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
         let length = data.len() as u64;
         self.moved += length;
-        if let Some(owed) = &mut self.owed {
-            *owed = owed.checked_sub(length).ok_or(malformed(Stage::ReceiveBody))?;
+        if let Some(remaining_body) = &mut self.remaining_body {
+            *remaining_body = remaining_body.checked_sub(length).ok_or(malformed(Stage::ReceiveBody))?;
         }
         into.shared(data)
     }
 
-    fn failed(&mut self, broken: Broken) -> ProxyError {
+    fn failed(&mut self, broken: ReceiveError) -> ProxyError {
         match broken {
-            Broken::Gone => gone(Stage::ReceiveBody),
-            Broken::TooLarge => ProxyError::downstream(Stage::ReceiveBody, Reason::HeadTooLarge),
-            Broken::Protocol(code) => {
+            ReceiveError::Gone => gone(Stage::ReceiveBody),
+            ReceiveError::TooLarge => ProxyError::downstream(Stage::ReceiveBody, Reason::HeadTooLarge),
+            ReceiveError::Protocol(code) => {
                 self.broken = Some(code);
                 malformed(Stage::ReceiveBody)
             }
@@ -194,9 +194,9 @@ impl<'s> Http3<'s> {
 
     fn read_trailers(&mut self, section: &[u8]) -> Result<Fields, ProxyError> {
         let limits = &self.shared.worker.shared.options.limits;
-        section::read_trailers(section, limits).map_err(|refused| match refused {
-            Refused::Answer(_, reason) => ProxyError::downstream(Stage::ReceiveBody, reason),
-            Refused::Connection(code) => self.failed(Broken::Protocol(code)),
+        section::read_trailers(section, limits).map_err(|rejection| match rejection {
+            Rejection::Response(_, reason) => ProxyError::downstream(Stage::ReceiveBody, reason),
+            Rejection::Connection(code) => self.failed(ReceiveError::Protocol(code)),
         })
     }
 }
@@ -204,9 +204,9 @@ impl<'s> Http3<'s> {
 impl Downstream for Http3<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         loop {
-            match ready!(self.receiving.poll_part(cx)).map_err(|broken| self.failed(broken))? {
+            match ready!(self.receiver.poll_part(cx)).map_err(|broken| self.failed(broken))? {
                 Some(Part::Data(data)) => {
-                    let data = self.receiving.gather(data).map_err(|broken| self.failed(broken))?;
+                    let data = self.receiver.gather(data).map_err(|broken| self.failed(broken))?;
                     return Poll::Ready(self.take(data, into));
                 }
                 // The request only ends with its stream, because invalid frames may follow the trailers.
@@ -214,23 +214,23 @@ impl Downstream for Http3<'_> {
                 None => break,
             }
         }
-        if self.owed.is_some_and(|owed| owed > 0) {
+        if self.remaining_body.is_some_and(|remaining_body| remaining_body > 0) {
             return Poll::Ready(Err(malformed(Stage::ReceiveBody))); // RFC 9114 §4.1.2
         }
         into.end(&self.trailers);
         Poll::Ready(Ok(()))
     }
 
-    fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         if !self.gone && !self.finished {
             let _ = ready!(self.stopped.as_mut().poll(cx));
             self.gone = true;
         }
-        if self.gone { Poll::Ready(gone(Stage::RelayAnswer)) } else { Poll::Pending }
+        if self.gone { Poll::Ready(gone(Stage::RelayResponse)) } else { Poll::Pending }
     }
 
     /// Datagrams are always read, so a reset is always noticed.
-    fn is_deaf(&self) -> bool {
+    fn reads_paused(&self) -> bool {
         false
     }
 
@@ -244,7 +244,7 @@ impl Downstream for Http3<'_> {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.
             (true, _) if (200..300).contains(&head.status()) => {
-                let (stage, reason) = (Stage::ReceiveAnswer, Reason::UpstreamProtocol);
+                let (stage, reason) = (Stage::ReceiveResponse, Reason::UpstreamProtocol);
                 return Err(ProxyError::upstream(stage, Replay::Never, reason));
             }
             _ => {}

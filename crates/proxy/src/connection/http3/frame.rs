@@ -15,7 +15,7 @@ pub(super) mod kind {
     /// A reserved type, which receivers ignore (RFC 9114 §7.2.8).
     pub(in super::super) const RESERVED: u64 = 0x21;
     /// Frame types of HTTP/2, which are an error here (RFC 9114 §7.2.8).
-    pub(in super::super) const OF_HTTP2: [u64; 4] = [0x2, 0x6, 0x8, 0x9];
+    pub(in super::super) const RESERVED_FROM_HTTP2: [u64; 4] = [0x2, 0x6, 0x8, 0x9];
 }
 
 /// Error codes of streams and connections (RFC 9114 §8.1; RFC 9204 §6).
@@ -48,7 +48,7 @@ impl From<Code> for VarInt {
 }
 
 /// The variable-length integer at the start of `bytes`, and its length. `None` if it is incomplete.
-pub(super) fn number(bytes: &[u8]) -> Option<(u64, usize)> {
+pub(super) fn varint(bytes: &[u8]) -> Option<(u64, usize)> {
     let first = *bytes.first()?;
     let length = 1 << (first >> 6);
     let rest = bytes.get(1..length)?;
@@ -57,9 +57,9 @@ pub(super) fn number(bytes: &[u8]) -> Option<(u64, usize)> {
 }
 
 /// Writes a variable-length integer in its shortest form. It must be below 2⁶².
-pub(super) fn write_number(into: &mut Vec<u8>, number: u64) {
-    let bytes = number.to_be_bytes();
-    let (form, length) = match number {
+pub(super) fn write_varint(into: &mut Vec<u8>, varint: u64) {
+    let bytes = varint.to_be_bytes();
+    let (form, length) = match varint {
         0..=0x3f => (0, 1),
         0x40..=0x3fff => (1, 2),
         0x4000..=0x3fff_ffff => (2, 4),
@@ -74,8 +74,8 @@ pub(super) fn write_number(into: &mut Vec<u8>, number: u64) {
 
 /// Writes a frame header.
 pub(super) fn write_header(into: &mut Vec<u8>, kind: u64, length: usize) {
-    write_number(into, kind);
-    write_number(into, length as u64);
+    write_varint(into, kind);
+    write_varint(into, length as u64);
 }
 
 /// An incremental parser of a frame header: type and length.
@@ -102,8 +102,8 @@ impl Header {
 
     fn read(&self) -> Option<(u64, u64)> {
         let bytes = self.bytes.get(..self.have)?;
-        let (kind, length) = number(bytes)?;
-        let (size, _) = number(bytes.get(length..)?)?;
+        let (kind, length) = varint(bytes)?;
+        let (size, _) = varint(bytes.get(length..)?)?;
         Some((kind, size))
     }
 
@@ -121,12 +121,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_and_headers_are_read_as_written(kind in 0..1u64 << 62, length in 0..1usize << 40, cut in 1usize..20) {
+        fn numbers_and_headers_are_read_as_written(kind in 0..1u64 << 62, length in 0..1usize << 40, piece_size in 1usize..20) {
             let mut written = Vec::new();
             write_header(&mut written, kind, length);
             written.extend_from_slice(b"payload");
             let mut header = Header::default();
-            let mut parts = written.chunks(cut).map(Bytes::copy_from_slice);
+            let mut parts = written.chunks(piece_size).map(Bytes::copy_from_slice);
             let mut rest = Bytes::new();
             let found = loop {
                 if let Some(found) = header.take(&mut rest) {
@@ -152,9 +152,9 @@ mod tests {
             (&[0x25], 37),
         ] {
             let mut written = Vec::new();
-            write_number(&mut written, value);
-            assert_eq!((&*written, number(bytes)), (bytes, Some((value, bytes.len()))));
+            write_varint(&mut written, value);
+            assert_eq!((&*written, varint(bytes)), (bytes, Some((value, bytes.len()))));
         }
-        assert_eq!(number(&[0x40, 0x25]), Some((37, 2)), "a longer form");
+        assert_eq!(varint(&[0x40, 0x25]), Some((37, 2)), "a longer form");
     }
 }

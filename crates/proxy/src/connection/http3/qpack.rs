@@ -8,7 +8,7 @@ pub(super) mod instructions;
 mod integer;
 mod table;
 
-pub(super) use instructions::OfDecoder;
+pub(super) use instructions::DecoderStream;
 pub(super) use table::write_field;
 
 use self::integer::Reader;

@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 use quinn::{ReadError, RecvStream};
 
+use super::flood::FloodLimit;
 use super::frame::{Code, Header, kind};
-use super::load::Load;
 use crate::buffers::READ;
 
 /// A piece of data below this many bytes is copied.
@@ -26,7 +26,7 @@ pub(super) enum Part {
 
 /// Why a request stream failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Broken {
+pub(super) enum ReceiveError {
     /// The client reset the stream, or the connection has ended.
     Gone,
     /// A field section exceeds the limit.
@@ -60,16 +60,16 @@ pub(super) struct Frames {
     place: Place,
     /// The largest field section, in bytes.
     limit: usize,
-    load: Rc<Load>,
+    flood: Rc<FloodLimit>,
 }
 
 impl Frames {
-    pub(super) fn new(limit: usize, load: Rc<Load>) -> Frames {
-        Frames { header: Header::default(), state: State::Between, place: Place::BeforeHead, limit, load }
+    pub(super) fn new(limit: usize, flood: Rc<FloodLimit>) -> Frames {
+        Frames { header: Header::default(), state: State::Between, place: Place::BeforeHead, limit, flood }
     }
 
     /// The next part. `None` if `bytes` is used up first.
-    pub(super) fn next(&mut self, bytes: &mut Bytes) -> Result<Option<Part>, Broken> {
+    pub(super) fn next(&mut self, bytes: &mut Bytes) -> Result<Option<Part>, ReceiveError> {
         loop {
             match &mut self.state {
                 State::Between => match self.header.take(bytes) {
@@ -102,12 +102,12 @@ impl Frames {
         }
     }
 
-    fn begin(&mut self, kind: u64, length: u64) -> Result<(), Broken> {
+    fn begin(&mut self, kind: u64, length: u64) -> Result<(), ReceiveError> {
         self.state = match (kind, self.place) {
             (kind::HEADERS, Place::BeforeHead | Place::Body) => {
                 self.place = if self.place == Place::BeforeHead { Place::Body } else { Place::AfterTrailers };
                 let left = usize::try_from(length).ok().filter(|length| *length <= self.limit);
-                State::Fields { left: left.ok_or(Broken::TooLarge)?, section: Vec::new() }
+                State::Fields { left: left.ok_or(ReceiveError::TooLarge)?, section: Vec::new() }
             }
             (kind::DATA, Place::Body | Place::Tunnel) => {
                 if length == 0 {
@@ -115,7 +115,7 @@ impl Frames {
                 }
                 State::Data { left: length }
             }
-            (kind, _) if is_known(kind) => return Err(Broken::Protocol(Code::FrameUnexpected)),
+            (kind, _) if is_known(kind) => return Err(ReceiveError::Protocol(Code::FrameUnexpected)),
             _ => {
                 self.count()?;
                 State::Unknown { left: length }
@@ -124,8 +124,8 @@ impl Frames {
         Ok(())
     }
 
-    fn count(&self) -> Result<(), Broken> {
-        if self.load.count() { Ok(()) } else { Err(Broken::Protocol(Code::ExcessiveLoad)) }
+    fn count(&self) -> Result<(), ReceiveError> {
+        if self.flood.count() { Ok(()) } else { Err(ReceiveError::Protocol(Code::ExcessiveLoad)) }
     }
 
     /// Whether the stream may end here.
@@ -154,11 +154,11 @@ fn is_known(kind: u64) -> bool {
         kind::GOAWAY,
         kind::MAX_PUSH_ID,
     ];
-    here.contains(&kind) || kind::OF_HTTP2.contains(&kind)
+    here.contains(&kind) || kind::RESERVED_FROM_HTTP2.contains(&kind)
 }
 
 /// The receiving side of a request stream.
-pub(super) struct Receiving {
+pub(super) struct RequestReceiver {
     stream: RecvStream,
     frames: Frames,
     bytes: Bytes,
@@ -167,13 +167,19 @@ pub(super) struct Receiving {
     ended: bool,
 }
 
-impl Receiving {
-    pub(super) fn new(stream: RecvStream, limit: usize, load: Rc<Load>) -> Receiving {
-        Receiving { stream, frames: Frames::new(limit, load), bytes: Bytes::new(), held: None, ended: false }
+impl RequestReceiver {
+    pub(super) fn new(stream: RecvStream, limit: usize, flood: Rc<FloodLimit>) -> RequestReceiver {
+        RequestReceiver {
+            stream,
+            frames: Frames::new(limit, flood),
+            bytes: Bytes::new(),
+            held: None,
+            ended: false,
+        }
     }
 
     /// The request's next part; none at its end.
-    pub(super) fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, Broken>> {
+    pub(super) fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
         if let Some(part) = self.held.take() {
             return Poll::Ready(Ok(Some(part)));
         }
@@ -183,14 +189,14 @@ impl Receiving {
             }
             if !ready!(self.poll_bytes(cx))? {
                 let whole = self.frames.may_end();
-                return Poll::Ready(whole.then_some(None).ok_or(Broken::Protocol(Code::Frame)));
+                return Poll::Ready(whole.then_some(None).ok_or(ReceiveError::Protocol(Code::Frame)));
             }
         }
     }
 
     /// Copies small data, together with any that follows, into one buffer. A slice would keep its whole datagram
     /// alive, and a body may arrive in frames of one byte.
-    pub(super) fn gather(&mut self, data: Bytes) -> Result<Bytes, Broken> {
+    pub(super) fn gather(&mut self, data: Bytes) -> Result<Bytes, ReceiveError> {
         if data.len() >= SMALL {
             return Ok(data);
         }
@@ -208,28 +214,28 @@ impl Receiving {
     }
 
     /// Whether the request has another part, without consuming it.
-    pub(super) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Broken>> {
+    pub(super) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         self.held = ready!(self.poll_part(cx))?;
         Poll::Ready(Ok(self.held.is_some()))
     }
 
     /// From now on, only DATA frames are allowed.
-    pub(super) fn become_tunnel(&mut self) -> Result<(), Broken> {
+    pub(super) fn become_tunnel(&mut self) -> Result<(), ReceiveError> {
         let unexpected = self.frames.place != Place::Body;
         self.frames.place = Place::Tunnel;
-        if unexpected { Err(Broken::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
+        if unexpected { Err(ReceiveError::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
     }
 
     /// Ready when there are bytes, or none will come (false).
-    fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Broken>> {
+    fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         if self.bytes.is_empty() && !self.ended {
             match ready!(pin!(self.stream.read_chunk(READ, true)).poll(cx)) {
                 Ok(Some(chunk)) => self.bytes = chunk.bytes,
                 Ok(None) => self.ended = true,
                 Err(ReadError::Reset(_) | ReadError::ConnectionLost(_)) => {
-                    return Poll::Ready(Err(Broken::Gone));
+                    return Poll::Ready(Err(ReceiveError::Gone));
                 }
-                Err(_) => return Poll::Ready(Err(Broken::Protocol(Code::Internal))),
+                Err(_) => return Poll::Ready(Err(ReceiveError::Protocol(Code::Internal))),
             }
         }
         Poll::Ready(Ok(!self.bytes.is_empty()))
@@ -259,10 +265,10 @@ mod tests {
     }
 
     /// Parses a stream that arrives in pieces of this size, merging adjacent data.
-    fn parts(stream: &[u8], cut: usize) -> Result<(Vec<Part>, bool), Broken> {
-        let mut frames = Frames::new(16, Rc::new(Load::new(3)));
+    fn parts(stream: &[u8], piece_size: usize) -> Result<(Vec<Part>, bool), ReceiveError> {
+        let mut frames = Frames::new(16, Rc::new(FloodLimit::new(3)));
         let mut parts = Vec::new();
-        for piece in stream.chunks(cut) {
+        for piece in stream.chunks(piece_size) {
             let mut bytes = Bytes::copy_from_slice(piece);
             while let Some(part) = frames.next(&mut bytes)? {
                 let (last, part) = (parts.last_mut(), part);
@@ -297,8 +303,8 @@ mod tests {
                 Part::Fields(b"trailers".to_vec()),
             ]
         };
-        for cut in 1..=whole.len() {
-            assert_eq!(parts(&whole, cut), Ok((expected(), true)), "{cut}");
+        for piece_size in 1..=whole.len() {
+            assert_eq!(parts(&whole, piece_size), Ok((expected(), true)), "{piece_size}");
         }
         for end in [1, 3, 9, 11, whole.len() - 1] {
             assert!(matches!(parts(&whole[..end], end), Ok((_, false))), "{end} bytes are no whole frames");
@@ -308,7 +314,7 @@ mod tests {
     #[test]
     fn unexpected_frames_are_connection_errors() {
         let head = frame(kind::HEADERS, b"h");
-        let unexpected = Err(Broken::Protocol(Code::FrameUnexpected));
+        let unexpected = Err(ReceiveError::Protocol(Code::FrameUnexpected));
         for other in
             [kind::CANCEL_PUSH, kind::SETTINGS, kind::PUSH_PROMISE, kind::GOAWAY, kind::MAX_PUSH_ID, 0x2, 0x9]
         {
@@ -324,17 +330,17 @@ mod tests {
     fn empty_frames_are_counted_and_large_sections_are_not_buffered() {
         let head = frame(kind::HEADERS, b"h");
         let flood = [&head[..], &frame(0x21, b"").repeat(2), &frame(kind::DATA, b"").repeat(2)].concat();
-        assert_eq!(parts(&flood, 5), Err(Broken::Protocol(Code::ExcessiveLoad)));
+        assert_eq!(parts(&flood, 5), Err(ReceiveError::Protocol(Code::ExcessiveLoad)));
         let mut large = Vec::new();
         write_header(&mut large, kind::HEADERS, 17);
-        assert_eq!(parts(&large, 1), Err(Broken::TooLarge), "before any byte of it has come");
+        assert_eq!(parts(&large, 1), Err(ReceiveError::TooLarge), "before any byte of it has come");
     }
 
     proptest! {
         /// Any input parses the same however it is split, and nothing panics.
         #[test]
-        fn any_bytes_are_read_the_same_however_they_are_cut(bytes: Vec<u8>, cut in 1usize..8) {
-            prop_assert_eq!(parts(&bytes, cut), parts(&bytes, bytes.len().max(1)));
+        fn any_bytes_are_read_the_same_however_they_are_cut(bytes: Vec<u8>, piece_size in 1usize..8) {
+            prop_assert_eq!(parts(&bytes, piece_size), parts(&bytes, bytes.len().max(1)));
         }
     }
 }

@@ -15,17 +15,17 @@ use crate::reason::Reason;
 
 /// Why a section was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum Rejection {
     /// The request gets a response with this status.
-    Answer(u16, Reason),
+    Response(u16, Reason),
     /// The connection is closed.
     Connection(Code),
 }
 
-impl From<HeadError> for Refused {
-    fn from(error: HeadError) -> Refused {
+impl From<HeadError> for Rejection {
+    fn from(error: HeadError) -> Rejection {
         let status = error.status();
-        Refused::Answer(status, if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest })
+        Rejection::Response(status, if status == 431 { Reason::HeadTooLarge } else { Reason::BadRequest })
     }
 }
 
@@ -34,22 +34,22 @@ pub(super) fn largest(limits: &Limits) -> usize {
     limits.head_bytes.0.saturating_mul(2)
 }
 
-fn decode(section: &[u8], limits: &Limits) -> Result<Section, Refused> {
+fn decode(section: &[u8], limits: &Limits) -> Result<Section, Rejection> {
     Section::decode(section, largest(limits)).map_err(|error| match error {
         qpack::Error::TooLarge => HeadError::BlockTooLarge.into(),
-        qpack::Error::Malformed => Refused::Connection(Code::QpackDecompression),
+        qpack::Error::Malformed => Rejection::Connection(Code::QpackDecompression),
     })
 }
 
 /// Reads a section into a request head, which [`finish`] still has to validate.
-pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> Result<(), Refused> {
+pub(super) fn read(head: &mut RequestHead, section: &[u8], limits: &Limits) -> Result<(), Rejection> {
     let fields = decode(section, limits)?;
     match pseudo_fields(&fields)? {
         (pseudo, None) => head.start_multiplexed(Version::Http3, pseudo)?,
         (pseudo, Some(protocol)) if protocol == WEBSOCKET.as_bytes() => {
             head.start_extended_connect(Version::Http3, pseudo, protocol)?;
         }
-        (_, Some(_)) => return Err(Refused::Answer(501, Reason::Unsupported)), // RFC 9220 §3
+        (_, Some(_)) => return Err(Rejection::Response(501, Reason::Unsupported)), // RFC 9220 §3
     }
     for (name, value) in fields.iter().skip_while(|(name, _)| is_pseudo(name)) {
         head.fields.push(name, value);
@@ -63,7 +63,7 @@ pub(super) fn finish(
     ended: bool,
     limits: &Limits,
     nonce: impl FnOnce() -> [u8; 16],
-) -> Result<(), Refused> {
+) -> Result<(), Rejection> {
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
     head.finish_multiplexed(limits, ended)?;
     if head.upgrade().is_some() {
@@ -101,7 +101,7 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
 }
 
 /// Reads trailers, dropping those that must not be forwarded (RFC 9110 §6.5.1).
-pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, Refused> {
+pub(super) fn read_trailers(section: &[u8], limits: &Limits) -> Result<Fields, Rejection> {
     let decoded = decode(section, limits)?;
     if decoded.len() > limits.head_fields {
         return Err(HeadError::TooManyFields.into());
@@ -159,7 +159,7 @@ mod tests {
 
     const CONNECT: (&str, &str) = (":method", "CONNECT");
 
-    fn said(fields: &[(&str, &str)]) -> Result<RequestHead, Refused> {
+    fn parse(fields: &[(&str, &str)]) -> Result<RequestHead, Rejection> {
         let mut head = RequestHead::new();
         read(&mut head, &section(fields), &Limits::default())?;
         finish(&mut head, !fields.contains(&CONNECT), &Limits::default(), || [0; 16]).map(|()| head)
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn a_section_becomes_a_head() {
         let head =
-            said(&[&GET[..], &[("accept", "*/*"), ("cookie", "a=1"), ("cookie", "b=2")]].concat()).unwrap();
+            parse(&[&GET[..], &[("accept", "*/*"), ("cookie", "a=1"), ("cookie", "b=2")]].concat()).unwrap();
         assert_eq!(head.version(), Version::Http3);
         assert_eq!(
             (head.method_name(), head.path(), head.query()),
@@ -182,7 +182,7 @@ mod tests {
     #[test]
     fn malformed_sections_are_rejected() {
         let with = |more: &[(&'static str, &'static str)]| [&GET[..], more].concat();
-        let bad = Refused::Answer(400, Reason::BadRequest);
+        let bad = Rejection::Response(400, Reason::BadRequest);
         let without = |name: &str| GET.into_iter().filter(|(this, _)| *this != name).collect::<Vec<_>>();
         let replaced = |name: &str, value: &'static str| {
             GET.into_iter()
@@ -221,7 +221,7 @@ mod tests {
             replaced(":scheme", "ftp"),
             Vec::new(),
         ] {
-            assert_eq!(said(&fields).err(), Some(bad), "{fields:?}");
+            assert_eq!(parse(&fields).err(), Some(bad), "{fields:?}");
         }
     }
 
@@ -229,17 +229,17 @@ mod tests {
     #[test]
     fn a_connect_with_a_protocol_asks_for_an_upgrade() {
         let asking = |protocol| [&[CONNECT, (":protocol", protocol)], &GET[1..]].concat();
-        let head = said(&asking("websocket")).unwrap();
+        let head = parse(&asking("websocket")).unwrap();
         assert_eq!((head.method_name(), head.upgrade()), (&b"GET"[..], Some(&b"websocket"[..])));
         assert_eq!(head.fields.get(b"sec-websocket-key"), Some(&b"AAAAAAAAAAAAAAAAAAAAAA=="[..]));
-        assert_eq!(said(&asking("other")).err(), Some(Refused::Answer(501, Reason::Unsupported)));
-        let bad = Some(Refused::Answer(400, Reason::BadRequest));
+        assert_eq!(parse(&asking("other")).err(), Some(Rejection::Response(501, Reason::Unsupported)));
+        let bad = Some(Rejection::Response(400, Reason::BadRequest));
         for left_out in 2..5 {
             let mut fields = asking("websocket");
             fields.remove(left_out);
-            assert_eq!(said(&fields).err(), bad, "{fields:?}");
+            assert_eq!(parse(&fields).err(), bad, "{fields:?}");
         }
-        assert_eq!(said(&[asking("websocket"), vec![("content-length", "0")]].concat()).err(), bad);
+        assert_eq!(parse(&[asking("websocket"), vec![("content-length", "0")]].concat()).err(), bad);
     }
 
     #[test]
@@ -255,17 +255,17 @@ mod tests {
     #[test]
     fn large_heads_get_431() {
         let long = "x".repeat(Limits::default().head_bytes.0 * 3);
-        let found = said(&[&GET[..], &[("a", &long)]].concat()).err();
-        assert_eq!(found, Some(Refused::Answer(431, Reason::HeadTooLarge)));
+        let found = parse(&[&GET[..], &[("a", &long)]].concat()).err();
+        assert_eq!(found, Some(Rejection::Response(431, Reason::HeadTooLarge)));
         let many: Vec<_> = GET.into_iter().chain(std::iter::repeat_n(("a", "b"), 1000)).collect();
-        assert_eq!(said(&many).err(), Some(Refused::Answer(431, Reason::HeadTooLarge)));
+        assert_eq!(parse(&many).err(), Some(Rejection::Response(431, Reason::HeadTooLarge)));
     }
 
     #[test]
     fn a_dynamic_table_reference_closes_the_connection() {
         let mut head = RequestHead::new();
         let found = read(&mut head, &[0, 0, 0x80], &Limits::default());
-        assert_eq!(found, Err(Refused::Connection(Code::QpackDecompression)));
+        assert_eq!(found, Err(Rejection::Connection(Code::QpackDecompression)));
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod tests {
         assert_eq!(kept, [(&b"grpc-status"[..], &b"0"[..])]);
         for bad in [(":path", "/"), ("a", "b\r\nc: d"), ("A", "b")] {
             let found = read_trailers(&section(&[bad]), &limits).err();
-            assert_eq!(found, Some(Refused::Answer(400, Reason::BadRequest)), "{bad:?}");
+            assert_eq!(found, Some(Rejection::Response(400, Reason::BadRequest)), "{bad:?}");
         }
     }
 
@@ -290,7 +290,7 @@ mod tests {
             let mut head = RequestHead::new();
             let _ = read(&mut head, &bytes, &Limits::default());
             let fields: Vec<_> = fields.iter().map(|(name, value)| (&**name, &**value)).collect();
-            if let Ok(head) = said(&[&GET[..], &fields].concat()) {
+            if let Ok(head) = parse(&[&GET[..], &fields].concat()) {
                 for (name, value, _) in head.fields.iter() {
                     prop_assert!(!name.iter().chain(value).any(|byte| matches!(byte, b'\r' | b'\n' | 0)));
                     prop_assert!(!name.is_empty() && !name.contains(&b':') && !name.contains(&b' '));

@@ -1,6 +1,6 @@
 //! The SETTINGS frame (RFC 9114 §7.2.4).
 
-use super::frame::{Code, number, write_number};
+use super::frame::{Code, varint, write_varint};
 use super::section;
 use crate::limits::Limits;
 
@@ -9,39 +9,39 @@ const MAX_FIELD_SECTION_SIZE: u64 = 0x6;
 /// Whether streams may become tunnels (RFC 9220 §5).
 const ENABLE_CONNECT_PROTOCOL: u64 = 0x8;
 /// Settings of HTTP/2, which are an error here.
-const OF_HTTP2: [u64; 5] = [0x0, 0x2, 0x3, 0x4, 0x5];
+const RESERVED_FROM_HTTP2: [u64; 5] = [0x0, 0x2, 0x3, 0x4, 0x5];
 
 /// Our settings, as identifier and value pairs.
 pub(super) fn ours(limits: &Limits) -> Vec<u8> {
     let mut settings = Vec::new();
-    write_number(&mut settings, MAX_FIELD_SECTION_SIZE);
+    write_varint(&mut settings, MAX_FIELD_SECTION_SIZE);
     // Clients count 32 more bytes per field (RFC 9114 §4.2.2) than our limit does. Advertise the decoding limit, so
     // that they do not hold back requests that would be served.
-    write_number(&mut settings, section::largest(limits) as u64);
-    write_number(&mut settings, ENABLE_CONNECT_PROTOCOL);
-    write_number(&mut settings, 1);
+    write_varint(&mut settings, section::largest(limits) as u64);
+    write_varint(&mut settings, ENABLE_CONNECT_PROTOCOL);
+    write_varint(&mut settings, 1);
     settings
 }
 
 /// Validates the client's settings, which must not repeat. Returns its maximum field section size, the only one
 /// that affects us.
 pub(super) fn read(mut payload: &[u8]) -> Result<Option<u64>, Code> {
-    let (mut takes, mut seen) = (None, Vec::new());
+    let (mut max_section_size, mut seen) = (None, Vec::new());
     while !payload.is_empty() {
-        let (setting, length) = number(payload).ok_or(Code::Frame)?;
+        let (setting, length) = varint(payload).ok_or(Code::Frame)?;
         payload = payload.get(length..).unwrap_or_default();
-        let (value, length) = number(payload).ok_or(Code::Frame)?;
+        let (value, length) = varint(payload).ok_or(Code::Frame)?;
         payload = payload.get(length..).unwrap_or_default();
         let wrong = setting == ENABLE_CONNECT_PROTOCOL && value > 1; // RFC 9220 §5
-        if wrong || OF_HTTP2.contains(&setting) || seen.contains(&setting) {
+        if wrong || RESERVED_FROM_HTTP2.contains(&setting) || seen.contains(&setting) {
             return Err(Code::Settings);
         }
         seen.push(setting);
         if setting == MAX_FIELD_SECTION_SIZE {
-            takes = Some(value);
+            max_section_size = Some(value);
         }
     }
-    Ok(takes)
+    Ok(max_section_size)
 }
 
 #[cfg(test)]
@@ -51,8 +51,8 @@ mod tests {
     fn pairs(pairs: &[(u64, u64)]) -> Vec<u8> {
         let mut payload = Vec::new();
         for (setting, value) in pairs {
-            write_number(&mut payload, *setting);
-            write_number(&mut payload, *value);
+            write_varint(&mut payload, *setting);
+            write_varint(&mut payload, *value);
         }
         payload
     }

@@ -11,11 +11,11 @@ use quinn::{RecvStream, SendStream};
 use super::Shared;
 use super::downstream::{Http3, Tunnel};
 use super::frame::Code;
-use super::receive::{Broken, Part, Receiving};
-use super::section::{self, Refused};
+use super::receive::{Part, ReceiveError, RequestReceiver};
+use super::section::{self, Rejection};
 use crate::buffers::InBuf;
 use crate::error::ProxyError;
-use crate::exchange::{Ended, Surroundings, run};
+use crate::exchange::{ConnectionContext, Ended, run};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
@@ -52,40 +52,40 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
     let timer = worker.timer();
     timer.set(limits.head_timeout);
     let mut scratch = worker.scratches.take();
-    let mut receiving = Receiving::new(receive, section::largest(limits), Rc::clone(&shared.load));
-    let head = within(&timer, read(shared, &mut receiving, &mut scratch)).await;
+    let mut receiver = RequestReceiver::new(receive, section::largest(limits), Rc::clone(&shared.flood));
+    let head = within(&timer, read(shared, &mut receiver, &mut scratch)).await;
     let client = shared.client();
     let mut record = Record::new(client.address, Version::Http3);
-    let mut http3 = Http3::new(send, receiving, &scratch.request, shared);
+    let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
     match head {
         Some(Ok(())) => {
             let config = worker.config();
             let served = config.port(&shared.address);
-            let around = Surroundings { worker, timer: &timer, client: &client, served };
-            let ended = run(&around, &mut scratch, &mut http3, &mut record).await;
+            let ctx = ConnectionContext { worker, timer: &timer, client: &client, served };
+            let ended = run(&ctx, &mut scratch, &mut http3, &mut record).await;
             drop(config);
             record.count(&worker.metrics);
             match ended {
                 Ok(ended) => {
                     worker.scratches.give_back(scratch);
-                    if let Ended::Switched(endpoint, said) = ended {
-                        Box::pin(switch(shared, &mut http3, endpoint, said, &mut record)).await;
+                    if let Ended::Switched(endpoint, received) = ended {
+                        Box::pin(switch(shared, &mut http3, endpoint, received, &mut record)).await;
                     }
                 }
                 Err(error) => fail(shared, &mut http3, &error),
             }
         }
-        Some(Err(Unread::Answer(status, reason))) => {
+        Some(Err(HeadFailure::Response(status, reason))) => {
             (record.status, record.reason) = (status, reason);
             record.unread(worker.config().port(&shared.address));
-            http3.refuse(status);
+            http3.reject(status);
             record.count(&worker.metrics);
         }
-        Some(Err(Unread::Reset(code))) => {
+        Some(Err(HeadFailure::Reset(code))) => {
             shared.resets.borrow_mut().count();
             return http3.reset(code);
         }
-        Some(Err(Unread::Connection(code))) => return shared.fail(code),
+        Some(Err(HeadFailure::Connection(code))) => return shared.fail(code),
         None => {
             worker.metrics.refused(Reason::ClientTimeout);
             return http3.reset(Code::RequestCancelled);
@@ -110,14 +110,20 @@ async fn switch(
     shared: &Shared,
     http3: &mut Http3<'_>,
     mut endpoint: UpstreamStream,
-    said: InBuf,
+    received: InBuf,
     record: &mut Record,
 ) {
     let worker = &shared.worker;
     if let Some(mut tunnel) = Tunnel::begin(http3) {
         let from_client = InBuf::new(&worker.buffers);
-        let moved =
-            tunnel::upgraded(&worker.splicer, &worker.metrics, &mut tunnel, from_client, &mut endpoint, said);
+        let moved = tunnel::upgraded(
+            &worker.splicer,
+            &worker.metrics,
+            &mut tunnel,
+            from_client,
+            &mut endpoint,
+            received,
+        );
         (record.received, record.sent) = moved.await;
     }
     match http3.broken() {
@@ -127,62 +133,66 @@ async fn switch(
 }
 
 fn fail(shared: &Shared, http3: &mut Http3<'_>, error: &ProxyError) {
-    if error.is_the_clients() && !http3.ended() {
+    if error.is_client_fault() && !http3.ended() {
         shared.resets.borrow_mut().count();
     }
     match http3.broken() {
         Some(code) => shared.fail(code),
-        None => http3.cut(error),
+        None => http3.abort(error),
     }
 }
 
 /// Why no request could be read.
-enum Unread {
-    Answer(u16, Reason),
+enum HeadFailure {
+    Response(u16, Reason),
     Reset(Code),
     Connection(Code),
 }
 
-impl From<Broken> for Unread {
-    fn from(broken: Broken) -> Unread {
+impl From<ReceiveError> for HeadFailure {
+    fn from(broken: ReceiveError) -> HeadFailure {
         match broken {
-            Broken::Gone => Unread::Reset(Code::RequestCancelled),
-            Broken::TooLarge => Unread::Answer(431, Reason::HeadTooLarge),
-            Broken::Protocol(code) => Unread::Connection(code),
+            ReceiveError::Gone => HeadFailure::Reset(Code::RequestCancelled),
+            ReceiveError::TooLarge => HeadFailure::Response(431, Reason::HeadTooLarge),
+            ReceiveError::Protocol(code) => HeadFailure::Connection(code),
         }
     }
 }
 
-impl From<Refused> for Unread {
-    fn from(refused: Refused) -> Unread {
-        match refused {
-            Refused::Answer(status, reason) => Unread::Answer(status, reason),
-            Refused::Connection(code) => Unread::Connection(code),
+impl From<Rejection> for HeadFailure {
+    fn from(rejection: Rejection) -> HeadFailure {
+        match rejection {
+            Rejection::Response(status, reason) => HeadFailure::Response(status, reason),
+            Rejection::Connection(code) => HeadFailure::Connection(code),
         }
     }
 }
 
 /// Reads the head.
-async fn read(shared: &Shared, receiving: &mut Receiving, scratch: &mut Scratch) -> Result<(), Unread> {
+async fn read(
+    shared: &Shared,
+    receiver: &mut RequestReceiver,
+    scratch: &mut Scratch,
+) -> Result<(), HeadFailure> {
     let limits = &shared.worker.shared.options.limits;
-    let section = match poll_fn(|cx| receiving.poll_part(cx)).await? {
+    let section = match poll_fn(|cx| receiver.poll_part(cx)).await? {
         Some(Part::Fields(section)) => section,
-        Some(Part::Data(_)) => return Err(Unread::Connection(Code::FrameUnexpected)),
-        None => return Err(Unread::Reset(Code::RequestIncomplete)),
+        Some(Part::Data(_)) => return Err(HeadFailure::Connection(Code::FrameUnexpected)),
+        None => return Err(HeadFailure::Reset(Code::RequestIncomplete)),
     };
     section::read(&mut scratch.request, &section, limits)?;
-    let ended = ends(receiving, &scratch.request).await?;
+    let ended = ends(receiver, &scratch.request).await?;
     let nonce = || shared.worker.nonce();
     Ok(section::finish(&mut scratch.request, ended, limits, nonce)?)
 }
 
 /// Whether no body follows. The stream's FIN may arrive separately, after the head. Requests whose method normally
 /// has no body wait for it, so that backends see them as bodiless.
-async fn ends(receiving: &mut Receiving, head: &RequestHead) -> Result<bool, Broken> {
+async fn ends(receiver: &mut RequestReceiver, head: &RequestHead) -> Result<bool, ReceiveError> {
     let method = head.method();
     let bodiless = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)
         && head.upgrade().is_none();
-    let more = poll_fn(|cx| match receiving.poll_more(cx) {
+    let more = poll_fn(|cx| match receiver.poll_more(cx) {
         Poll::Pending if !bodiless => Poll::Ready(Ok(true)),
         polled => polled,
     });

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Exchange, Framing, Piece};
 
-use super::{BodySink, Endpoint, Passed, Wire};
+use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::buffers::{BULK, READ};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::limits::Limits;
@@ -19,12 +19,12 @@ pub(in crate::exchange) struct Http1 {
     /// Bytes of the response, including its head.
     received: u64,
     /// The TLS connection ended without close_notify.
-    cut: bool,
+    truncated: bool,
 }
 
 impl Http1 {
     pub(in crate::exchange) fn new(upstream: Upstream, limits: &Limits) -> Http1 {
-        Http1 { upstream, head_bytes: limits.upstream_head_bytes.0, received: 0, cut: false }
+        Http1 { upstream, head_bytes: limits.upstream_head_bytes.0, received: 0, truncated: false }
     }
 
     /// Whether no part of the request can have reached the endpoint. With TLS, it is unknown how much a failed
@@ -38,7 +38,7 @@ impl Http1 {
         let filled = scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes);
         let filled = ready!(filled);
         // With TLS, an unannounced close may be a truncation attack (RFC 9112 §9.8).
-        self.cut |= filled.is_err() && self.upstream.stream.is_tls();
+        self.truncated |= filled.is_err() && self.upstream.stream.is_tls();
         let read = filled.unwrap_or(0); // a reset ends the connection just as a close does
         self.received += read as u64;
         Poll::Ready(read > 0)
@@ -66,14 +66,14 @@ impl Endpoint for Http1 {
         loop {
             let request = Exchange { method: scratch.request.method(), upgrade: scratch.request.upgrade() };
             let parsed = scratch.parser.parse(scratch.input.filled(), request, &mut scratch.response);
-            if let Some(len) = parsed.map_err(|_| malformed(Stage::ReceiveAnswer))? {
+            if let Some(len) = parsed.map_err(|_| malformed(Stage::ReceiveResponse))? {
                 scratch.input.consume(len);
                 return Poll::Ready(Ok(scratch.response.framing()));
             }
             if !ready!(self.poll_fill(cx, scratch)) {
                 let closed = self.upstream.reused && self.received == 0;
                 let replay = if closed { Replay::ReusedClosed } else { Replay::Never };
-                return Poll::Ready(Err(reset(Stage::ReceiveAnswer, replay)));
+                return Poll::Ready(Err(reset(Stage::ReceiveResponse, replay)));
             }
         }
     }
@@ -84,20 +84,20 @@ impl Endpoint for Http1 {
         scratch: &mut Scratch,
         room: usize,
         sink: &mut S,
-    ) -> Poll<Result<Passed, ProxyError>> {
+    ) -> Poll<Result<BodyProgress, ProxyError>> {
         let input = scratch.input.filled();
         let input = input.get(..room).unwrap_or(input);
-        let (used, piece) = scratch.decoder.decode(input).map_err(|_| malformed(Stage::RelayAnswer))?;
+        let (used, piece) = scratch.decoder.decode(input).map_err(|_| malformed(Stage::RelayResponse))?;
         let passed = match piece {
             Piece::Data(data) => {
                 sink.write(cx, data)?;
-                Passed::Data(data.len())
+                BodyProgress::Data(data.len())
             }
             Piece::End => {
                 end(scratch, sink)?;
-                Passed::End
+                BodyProgress::End
             }
-            Piece::More => Passed::Data(0),
+            Piece::More => BodyProgress::Data(0),
         };
         let more = matches!(piece, Piece::More);
         scratch.input.consume(used);
@@ -106,11 +106,11 @@ impl Endpoint for Http1 {
             scratch.input.expect_bulk();
         }
         if more && !ready!(self.poll_fill(cx, scratch)) {
-            if self.cut || scratch.decoder.close().is_err() {
-                return Poll::Ready(Err(reset(Stage::RelayAnswer, Replay::Never)));
+            if self.truncated || scratch.decoder.close().is_err() {
+                return Poll::Ready(Err(reset(Stage::RelayResponse, Replay::Never)));
             }
             end(scratch, sink)?;
-            return Poll::Ready(Ok(Passed::End));
+            return Poll::Ready(Ok(BodyProgress::End));
         }
         Poll::Ready(Ok(passed))
     }

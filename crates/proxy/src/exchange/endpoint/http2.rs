@@ -13,7 +13,7 @@ use http::HeaderMap;
 use http::response::Parts;
 use portcullis_http1::{Framing, HeadLimits, Version};
 
-use super::{BodySink, Endpoint, Passed, Wire};
+use super::{BodyProgress, BodySink, Endpoint, Wire};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::websocket;
 use crate::http2;
@@ -30,12 +30,12 @@ pub(in crate::exchange) struct Http2 {
     limits: HeadLimits,
     stream: Option<SendStream<Bytes>>,
     sent: bool,
-    answer: Answer,
+    response: ResponseState,
     /// Increases whenever something is received.
     received: u64,
 }
 
-enum Answer {
+enum ResponseState {
     /// The request has not been sent.
     None,
     Head(ResponseFuture),
@@ -51,14 +51,16 @@ impl Http2 {
             limits: HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields },
             stream: None,
             sent: false,
-            answer: Answer::None,
+            response: ResponseState::None,
             received: 0,
         }
     }
 
     /// The stream, which has become a tunnel.
     pub(in crate::exchange) fn into_tunnel(self) -> Option<UpstreamStream> {
-        let (Answer::Body(receive, held), Some(send)) = (self.answer, self.stream) else { return None };
+        let (ResponseState::Body(receive, held), Some(send)) = (self.response, self.stream) else {
+            return None;
+        };
         let tunnel = UpstreamTunnel::new(receive, send, held, self.place);
         Some(UpstreamStream::Tunnel(Box::new(tunnel)))
     }
@@ -74,7 +76,7 @@ impl Http2 {
 
     /// Converts a response head into the scratch.
     fn read(&self, parts: &Parts, ended: bool, scratch: &mut Scratch) -> Result<Framing, ProxyError> {
-        let malformed = malformed(Stage::ReceiveAnswer);
+        let malformed = malformed(Stage::ReceiveResponse);
         let status = parts.status.as_u16();
         // HTTP/2 does not support 101 (RFC 9113 §8.6).
         if status == 101 || is_too_large(&parts.headers, self.limits) {
@@ -85,7 +87,7 @@ impl Http2 {
             scratch.response.fields.push(name.as_str().as_bytes(), value.as_bytes());
         }
         if let Some(protocol) = websocket::wants(&scratch.request).filter(|_| parts.status.is_success()) {
-            websocket::settle(&scratch.request, &mut scratch.response);
+            websocket::add_accept(&scratch.request, &mut scratch.response);
             scratch.response.finish_switch(protocol.as_bytes());
             return Ok(Framing::Tunnel);
         }
@@ -115,9 +117,9 @@ impl Endpoint for Http2 {
                 // The data after a tunnel's head is not a request body.
                 let tunnel = websocket::wants(request).is_some();
                 let ended = request.framing() == Framing::None;
-                let (answer, stream) =
+                let (response, stream) =
                     self.place.send(request::head(request, &self.target.target)?, ended && !tunnel)?;
-                (self.answer, self.sent) = (Answer::Head(answer), ended);
+                (self.response, self.sent) = (ResponseState::Head(response), ended);
                 self.stream.insert(stream)
             }
         };
@@ -151,7 +153,7 @@ impl Endpoint for Http2 {
         cx: &mut Context<'_>,
         scratch: &mut Scratch,
     ) -> Poll<Result<Framing, ProxyError>> {
-        let Answer::Head(future) = &mut self.answer else { return Poll::Pending };
+        let ResponseState::Head(future) = &mut self.response else { return Poll::Pending };
         let informational = future.poll_informational(cx);
         let parts = match informational {
             Poll::Ready(Some(Ok(response))) => {
@@ -162,11 +164,11 @@ impl Endpoint for Http2 {
             Poll::Ready(None) => ready!(Pin::new(future).poll(cx)),
             Poll::Pending => return Poll::Pending,
         };
-        let response = parts.map_err(|error| self.failed(&error, Stage::ReceiveAnswer))?;
+        let response = parts.map_err(|error| self.failed(&error, Stage::ReceiveResponse))?;
         self.heard(0);
         let (parts, body) = response.into_parts();
         let framing = self.read(&parts, body.is_end_stream(), scratch)?;
-        self.answer = Answer::Body(body, Bytes::new());
+        self.response = ResponseState::Body(body, Bytes::new());
         Poll::Ready(Ok(framing))
     }
 
@@ -176,8 +178,8 @@ impl Endpoint for Http2 {
         _: &mut Scratch,
         room: usize,
         sink: &mut S,
-    ) -> Poll<Result<Passed, ProxyError>> {
-        let Answer::Body(body, held) = &mut self.answer else { return Poll::Pending };
+    ) -> Poll<Result<BodyProgress, ProxyError>> {
+        let ResponseState::Body(body, held) = &mut self.response else { return Poll::Pending };
         if held.is_empty() {
             match ready!(body.poll_data(cx)) {
                 Some(Ok(data)) => {
@@ -185,26 +187,26 @@ impl Endpoint for Http2 {
                     let len = held.len();
                     self.heard(len);
                 }
-                Some(Err(error)) => return Poll::Ready(Err(self.failed(&error, Stage::RelayAnswer))),
+                Some(Err(error)) => return Poll::Ready(Err(self.failed(&error, Stage::RelayResponse))),
                 None => {
                     let trailers = ready!(body.poll_trailers(cx));
-                    let trailers = trailers.map_err(|error| self.failed(&error, Stage::RelayAnswer))?;
+                    let trailers = trailers.map_err(|error| self.failed(&error, Stage::RelayResponse))?;
                     sink.finish(trailers.map(|trailers| http2::trailers(Some(&trailers))).as_ref())?;
-                    return Poll::Ready(Ok(Passed::End));
+                    return Poll::Ready(Ok(BodyProgress::End));
                 }
             }
         }
-        let Answer::Body(body, held) = &mut self.answer else { return Poll::Pending };
+        let ResponseState::Body(body, held) = &mut self.response else { return Poll::Pending };
         let data = held.split_to(room.min(held.len()));
         let passed = data.len();
         // This only fails when more is released than was received.
         let _ = body.flow_control().release_capacity(passed);
         sink.write_shared(data)?;
-        Poll::Ready(Ok(Passed::Data(passed)))
+        Poll::Ready(Ok(BodyProgress::Data(passed)))
     }
 
     fn is_at_end(&self, _: &Scratch) -> bool {
-        matches!(&self.answer, Answer::Body(body, held) if held.is_empty() && body.is_end_stream())
+        matches!(&self.response, ResponseState::Body(body, held) if held.is_empty() && body.is_end_stream())
     }
 
     fn received(&self) -> u64 {

@@ -26,7 +26,7 @@ struct State {
 }
 
 /// The writing end of a queue. Dropping it before the end of the body cancels the mirror.
-pub(in crate::exchange) struct Tap(Rc<Queue>);
+pub(in crate::exchange) struct MirrorSender(Rc<Queue>);
 
 impl Queue {
     /// An empty queue, which has already ended if the request is `bodiless`.
@@ -100,9 +100,9 @@ impl State {
     }
 }
 
-impl Tap {
-    pub(super) fn new(queue: &Rc<Queue>) -> Tap {
-        Tap(Rc::clone(queue))
+impl MirrorSender {
+    pub(super) fn new(queue: &Rc<Queue>) -> MirrorSender {
+        MirrorSender(Rc::clone(queue))
     }
 
     /// Queues bytes of the body.
@@ -128,7 +128,7 @@ impl Tap {
     }
 }
 
-impl Drop for Tap {
+impl Drop for MirrorSender {
     fn drop(&mut self) {
         let mut state = self.0.0.borrow_mut();
         if !state.ended {

@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::super::frame::Code;
-use super::super::receive::{Broken, Part};
+use super::super::receive::{Part, ReceiveError};
 use super::Http3;
 use crate::buffers::READ;
 use crate::exchange::Downstream as _;
@@ -27,7 +27,7 @@ fn broken() -> io::Error {
 impl<'h, 's> Tunnel<'h, 's> {
     /// `None` if the client has already sent frames that a tunnel does not allow.
     pub(in super::super) fn begin(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
-        match http3.receiving.become_tunnel() {
+        match http3.receiver.become_tunnel() {
             Ok(()) => Some(Tunnel { http3, held: Bytes::new() }),
             Err(broken) => {
                 http3.failed(broken);
@@ -43,13 +43,13 @@ impl AsyncRead for Tunnel<'_, '_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         while this.held.is_empty() {
-            let wrong = match ready!(this.http3.receiving.poll_part(cx)) {
+            let wrong = match ready!(this.http3.receiver.poll_part(cx)) {
                 Ok(Some(Part::Data(data))) => {
                     this.held = data;
                     continue;
                 }
                 Ok(None) => return Poll::Ready(Ok(())),
-                Ok(Some(Part::Fields(_))) => Broken::Protocol(Code::FrameUnexpected),
+                Ok(Some(Part::Fields(_))) => ReceiveError::Protocol(Code::FrameUnexpected),
                 Err(wrong) => wrong,
             };
             this.http3.failed(wrong);
@@ -78,7 +78,7 @@ impl AsyncWrite for Tunnel<'_, '_> {
         let http3 = &mut self.get_mut().http3;
         ready!(http3.poll_out(cx)).map_err(|_| broken())?;
         // Nothing else would report that the client has stopped reading.
-        match http3.poll_gone(cx) {
+        match http3.poll_disconnected(cx) {
             Poll::Ready(_) => Poll::Ready(Err(broken())),
             Poll::Pending => Poll::Ready(Ok(())),
         }

@@ -9,19 +9,19 @@ const NO_CAPACITY: u8 = 0x20;
 const LONGEST: u8 = 9;
 
 /// Validates the client's encoder stream, which has nothing else to send without a table.
-pub(in super::super) fn of_encoder(bytes: &[u8]) -> Result<(), Error> {
+pub(in super::super) fn read_encoder_stream(bytes: &[u8]) -> Result<(), Error> {
     if bytes.iter().all(|byte| *byte == NO_CAPACITY) { Ok(()) } else { Err(Error::Malformed) }
 }
 
 /// Validates the client's decoder stream. Only Stream Cancellation is valid (RFC 9204 §4.4.2), since there is
 /// nothing to acknowledge.
 #[derive(Default)]
-pub(in super::super) struct OfDecoder {
+pub(in super::super) struct DecoderStream {
     /// Inside an integer, how many continuation bytes may still follow.
     within: Option<u8>,
 }
 
-impl OfDecoder {
+impl DecoderStream {
     pub(in super::super) fn read(&mut self, bytes: &[u8]) -> Result<(), Error> {
         for byte in bytes {
             self.within = match self.within {
@@ -41,22 +41,22 @@ mod tests {
 
     #[test]
     fn an_encoder_may_only_set_a_capacity_of_zero() {
-        assert_eq!(of_encoder(&[0x20, 0x20]), Ok(()));
+        assert_eq!(read_encoder_stream(&[0x20, 0x20]), Ok(()));
         for instruction in [0x21, 0x3f, 0x80, 0x40, 0x00] {
-            assert_eq!(of_encoder(&[instruction]), Err(Error::Malformed), "{instruction:x}");
+            assert_eq!(read_encoder_stream(&[instruction]), Err(Error::Malformed), "{instruction:x}");
         }
     }
 
     #[test]
     fn a_decoder_may_cancel_streams_however_its_bytes_are_split() {
         let given_up = [0x40, 0x44, 0x7f, 0x81, 0x01, 0x7e, 0x7f, 0x00];
-        for cut in 1..=given_up.len() {
-            let mut decoder = OfDecoder::default();
-            assert!(given_up.chunks(cut).all(|part| decoder.read(part).is_ok()), "{cut}");
+        for piece_size in 1..=given_up.len() {
+            let mut decoder = DecoderStream::default();
+            assert!(given_up.chunks(piece_size).all(|part| decoder.read(part).is_ok()), "{piece_size}");
         }
         let endless = [&[0x7f][..], &[0xff; 10]].concat();
         for wrong in [&[0x80][..], &[0xff], &[0x01], &[0x00], &[0x44, 0x84], &endless] {
-            assert_eq!(OfDecoder::default().read(wrong), Err(Error::Malformed), "{wrong:?}");
+            assert_eq!(DecoderStream::default().read(wrong), Err(Error::Malformed), "{wrong:?}");
         }
     }
 }

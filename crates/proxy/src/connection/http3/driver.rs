@@ -12,8 +12,8 @@ use quinn::{RecvStream, SendStream};
 use super::Shared;
 use super::control::{Control, NO_STREAM};
 use super::frame::Code;
-use super::{one_way, stream};
-use crate::connection::http1::LONG;
+use super::{stream, unidirectional};
+use crate::connection::http1::NO_TIMEOUT;
 use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::tls::TlsListener;
@@ -21,22 +21,22 @@ use crate::view::Version;
 use crate::worker::Worker;
 
 /// The round trips between the first and the final GOAWAY, for requests that are already in flight.
-const LEAVING_ROUND_TRIPS: u32 = 3;
+const GOAWAY_ROUND_TRIPS: u32 = 3;
 /// The least time between the two GOAWAY frames.
-const LEAVING_AT_LEAST: Duration = Duration::from_millis(100);
+const MIN_GOAWAY_DELAY: Duration = Duration::from_millis(100);
 
 /// The phases of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Open,
     /// The first GOAWAY was sent. Requests may still be in flight.
-    Leaving,
+    Draining,
     /// The final GOAWAY was sent, with the last accepted stream.
     Closing,
 }
 
 /// The state of a connection.
-pub(super) struct Running {
+pub(super) struct Driver {
     shared: Rc<Shared>,
     control: Control,
     timer: Timer,
@@ -47,31 +47,31 @@ pub(super) struct Running {
     /// The first stream ID that has not been accepted.
     next: u64,
     /// What the timer was set for.
-    waits_as: Option<(Phase, bool)>,
+    timer_state: Option<(Phase, bool)>,
 }
 
 /// What wakes a connection.
 enum Event {
     Opened(SendStream, RecvStream),
-    OpenedOneWay(RecvStream),
+    OpenedUnidirectional(RecvStream),
     /// The timer expired, or the proxy started draining.
     Time,
     /// Something may have changed that the loop checks anyway.
-    Look,
+    Recheck,
     /// The client violated HTTP/3.
-    Broken(Code),
+    ReceiveError(Code),
     Ended,
 }
 
-impl Running {
+impl Driver {
     pub(super) fn new(
         shared: Rc<Shared>,
         control: Control,
         timer: Timer,
         listener: &Arc<TlsListener>,
-    ) -> Running {
+    ) -> Driver {
         let listener = Arc::downgrade(listener);
-        Running {
+        Driver {
             shared,
             control,
             timer,
@@ -79,7 +79,7 @@ impl Running {
             seen: rc::Weak::new(),
             phase: Phase::Open,
             next: 0,
-            waits_as: None,
+            timer_state: None,
         }
     }
 
@@ -88,30 +88,30 @@ impl Running {
             let shared = Rc::clone(&self.shared);
             let mut refreshed = pin!(shared.worker.refreshed.notified());
             refreshed.as_mut().enable();
-            if self.phase == Phase::Open && self.has_to_leave() {
-                self.leave();
+            if self.phase == Phase::Open && self.should_drain() {
+                self.start_draining();
             }
-            self.bound();
+            self.enforce_limits();
             self.set_timer();
             let event = tokio::select! {
                 biased;
-                sent = self.control.send() => sent.map_or_else(Event::Broken, |()| Event::Look),
+                sent = self.control.send() => sent.map_or_else(Event::ReceiveError, |()| Event::Recheck),
                 () = time(&self.timer, &shared.worker, self.phase) => Event::Time,
-                () = refreshed => Event::Look,
-                () = shared.changed.notified() => Event::Look,
-                stream = shared.quic.accept_uni() => stream.map_or(Event::Ended, Event::OpenedOneWay),
+                () = refreshed => Event::Recheck,
+                () = shared.changed.notified() => Event::Recheck,
+                stream = shared.quic.accept_uni() => stream.map_or(Event::Ended, Event::OpenedUnidirectional),
                 streams = shared.quic.accept_bi() => {
                     streams.map_or(Event::Ended, |(send, receive)| Event::Opened(send, receive))
                 }
             };
             match event {
                 Event::Opened(send, receive) => self.start(send, receive),
-                Event::OpenedOneWay(stream) => {
-                    tokio::task::spawn_local(one_way::receive(Rc::clone(&shared), stream));
+                Event::OpenedUnidirectional(stream) => {
+                    tokio::task::spawn_local(unidirectional::receive(Rc::clone(&shared), stream));
                 }
                 Event::Time if self.expired() => return,
-                Event::Time | Event::Look => {}
-                Event::Broken(code) => return shared.fail(code),
+                Event::Time | Event::Recheck => {}
+                Event::ReceiveError(code) => return shared.fail(code),
                 Event::Ended => return,
             }
             if self.phase == Phase::Closing && self.shared.streams.get() == 0 && self.control.is_sent() {
@@ -122,7 +122,7 @@ impl Running {
 
     /// Whether to shut down: the proxy is draining, the client is no longer admitted, or the listener's TLS
     /// settings changed.
-    fn has_to_leave(&mut self) -> bool {
+    fn should_drain(&mut self) -> bool {
         let Shared { worker, address, client, .. } = &*self.shared;
         if worker.draining() || client.borrow().is_leaving() {
             return true;
@@ -138,8 +138,8 @@ impl Running {
     }
 
     /// Sends the first GOAWAY. Open streams continue.
-    fn leave(&mut self) {
-        self.phase = Phase::Leaving;
+    fn start_draining(&mut self) {
+        self.phase = Phase::Draining;
         self.control.goaway(NO_STREAM);
     }
 
@@ -149,7 +149,7 @@ impl Running {
         self.control.goaway(self.next);
     }
 
-    fn bound(&self) {
+    fn enforce_limits(&self) {
         if self.shared.resets.borrow().exceeded() && self.shared.quic.close_reason().is_none() {
             self.shared.worker.metrics.refused(Reason::StreamResets);
             self.shared.quic.close(Code::ExcessiveLoad.into(), b"");
@@ -168,30 +168,30 @@ impl Running {
 
     fn set_timer(&mut self) {
         let idle = self.shared.streams.get() == 0;
-        if self.waits_as.replace((self.phase, idle)) == Some((self.phase, idle)) {
+        if self.timer_state.replace((self.phase, idle)) == Some((self.phase, idle)) {
             return;
         }
         let limits = &self.shared.worker.shared.options.limits;
         let timeout = match self.phase {
             Phase::Open if idle => limits.idle_timeout,
             Phase::Open => limits.h3_ping,
-            Phase::Leaving => (self.shared.quic.rtt() * LEAVING_ROUND_TRIPS).max(LEAVING_AT_LEAST),
+            Phase::Draining => (self.shared.quic.rtt() * GOAWAY_ROUND_TRIPS).max(MIN_GOAWAY_DELAY),
             Phase::Closing if idle => limits.drain_idle_timeout,
             Phase::Closing => limits.h3_ping,
         };
         // Never cleared: draining wakes connections through the timer wheel.
-        self.timer.set(if timeout.is_zero() { LONG } else { timeout });
+        self.timer.set(if timeout.is_zero() { NO_TIMEOUT } else { timeout });
     }
 
     /// Handles an expired timer. True if the connection ends.
     fn expired(&mut self) -> bool {
         match self.phase {
-            Phase::Leaving => self.close(),
+            Phase::Draining => self.close(),
             Phase::Open | Phase::Closing if self.shared.streams.get() > 0 => {
                 self.control.ping();
-                self.waits_as = None;
+                self.timer_state = None;
             }
-            Phase::Open => self.leave(),
+            Phase::Open => self.start_draining(),
             Phase::Closing => return true,
         }
         false

@@ -2,15 +2,15 @@
 
 use std::cell::RefCell;
 
-use crate::connection::resets::Resets;
+use crate::connection::resets::ResetCounter;
 
 /// Counts a connection's frames and streams that carry no request.
-pub(super) struct Load(RefCell<Resets>);
+pub(super) struct FloodLimit(RefCell<ResetCounter>);
 
-impl Load {
+impl FloodLimit {
     /// `limit` is the number allowed in ten seconds.
-    pub(super) fn new(limit: usize) -> Load {
-        Load(RefCell::new(Resets::new(limit)))
+    pub(super) fn new(limit: usize) -> FloodLimit {
+        FloodLimit(RefCell::new(ResetCounter::new(limit)))
     }
 
     /// Counts one; false if there are too many.

@@ -8,7 +8,7 @@ use portcullis_http1::Fields;
 use crate::budget::{Budget, Share};
 
 /// The body from its start, as long as it may be retried and fits the limit.
-pub(super) struct Kept {
+pub(super) struct ReplayBuffer {
     on: bool,
     /// No part of the body is missing.
     whole: bool,
@@ -21,10 +21,18 @@ pub(super) struct Kept {
     allowed: usize,
 }
 
-impl Kept {
-    pub(super) fn new(budget: &Rc<Budget>, limit: usize) -> Kept {
+impl ReplayBuffer {
+    pub(super) fn new(budget: &Rc<Budget>, limit: usize) -> ReplayBuffer {
         let (data, trailers) = (Vec::new(), Fields::new());
-        Kept { on: false, whole: true, data, trailers, share: Share::of(budget), limit, allowed: limit }
+        ReplayBuffer {
+            on: false,
+            whole: true,
+            data,
+            trailers,
+            share: Share::of(budget),
+            limit,
+            allowed: limit,
+        }
     }
 
     /// Prepares for the next request, whose body is not kept by default.
@@ -88,13 +96,13 @@ impl Kept {
 mod tests {
     use super::*;
 
-    fn body(kept: &Kept) -> Option<Vec<u8>> {
+    fn body(kept: &ReplayBuffer) -> Option<Vec<u8>> {
         kept.body().map(|(data, _)| data.concat())
     }
 
     #[test]
     fn a_body_is_kept_only_while_it_fits() {
-        let mut kept = Kept::new(&Budget::new(100), 6);
+        let mut kept = ReplayBuffer::new(&Budget::new(100), 6);
         kept.keep();
         kept.push(Bytes::from_static(b"abc"));
         kept.push(Bytes::from_static(b"def"));
@@ -108,7 +116,7 @@ mod tests {
     #[test]
     fn all_requests_together_keep_no_more_than_the_budget() {
         let budget = Budget::new(5);
-        let (mut one, mut other) = (Kept::new(&budget, 5), Kept::new(&budget, 5));
+        let (mut one, mut other) = (ReplayBuffer::new(&budget, 5), ReplayBuffer::new(&budget, 5));
         for kept in [&mut one, &mut other] {
             kept.keep();
             kept.push(Bytes::from_static(b"abc"));

@@ -7,33 +7,38 @@ use std::sync::Arc;
 use portcullis_model::{AccessLog, Certificate, Listener, ListenerChange, Port};
 
 /// What distinguishes representatives: protocol, access logs, and the client certificate for their collectors.
-fn sort(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certificate>) {
+fn kind(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certificate>) {
     (listener.protocol.as_str(), &listener.access_logs, listener.client_certificate.as_ref().map(Arc::as_ptr))
 }
 
 /// A port with one listener of each kind, starting with its first. All listeners are visited only if the changes
 /// add a kind or remove a representative.
-pub(super) fn samples(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
+pub(super) fn representatives(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
-    followed(before, changes)
-        .filter(|samples| first(samples) == first(port) && !order_matters(samples))
+    updated(before, changes)
+        .filter(|representatives| first(representatives) == first(port) && !order_matters(representatives))
         .unwrap_or_else(|| {
             let mut seen = BTreeSet::new();
-            Port { listeners: port.listeners.iter().filter(|one| seen.insert(sort(one))).cloned().collect() }
+            Port { listeners: port.listeners.iter().filter(|one| seen.insert(kind(one))).cloned().collect() }
         })
 }
 
 /// A collector gets the client certificate of the first listener that logs to it.
-fn order_matters(samples: &Port) -> bool {
-    let logging = samples.listeners.iter().filter(|sample| !sample.access_logs.is_empty());
-    logging.map(|sample| sort(sample).2).collect::<BTreeSet<_>>().len() > 1
+fn order_matters(representatives: &Port) -> bool {
+    let logging =
+        representatives.listeners.iter().filter(|representative| !representative.access_logs.is_empty());
+    logging.map(|representative| kind(representative).2).collect::<BTreeSet<_>>().len() > 1
 }
 
-fn followed(before: &Port, changes: &[ListenerChange]) -> Option<Port> {
+fn updated(before: &Port, changes: &[ListenerChange]) -> Option<Port> {
     let mut listeners = before.listeners.clone();
     for ListenerChange { old, new } in changes {
-        let was = old.as_ref().and_then(|old| listeners.iter().position(|sample| Arc::ptr_eq(sample, old)));
-        let is = new.as_ref().map(|new| (listeners.iter().position(|sample| sort(sample) == sort(new)), new));
+        let was = old
+            .as_ref()
+            .and_then(|old| listeners.iter().position(|representative| Arc::ptr_eq(representative, old)));
+        let is = new
+            .as_ref()
+            .map(|new| (listeners.iter().position(|representative| kind(representative) == kind(new)), new));
         match (was, is) {
             (Some(was), Some((Some(is), new))) if was == is => listeners.replace(is, Arc::clone(new)),
             (None, None | Some((Some(_), _))) => {}
@@ -64,12 +69,12 @@ mod tests {
             listeners: (0..3).filter_map(|name| forms[name].get((code >> (2 * name)) & 3)).cloned().collect(),
         };
         for (old, new) in (0..64 * 64).map(|code| (port(code / 64), port(code % 64))) {
-            let before = samples(&old, &Port::default(), &old.since(&Port::default()));
-            let after = samples(&new, &before, &new.since(&old)).listeners;
+            let before = representatives(&old, &Port::default(), &old.since(&Port::default()));
+            let after = representatives(&new, &before, &new.since(&old)).listeners;
             assert!(after.since(&new.listeners).new.is_empty());
             assert_eq!(after.first(), new.listeners.first());
             assert!(
-                new.listeners.iter().all(|one| after.iter().filter(|it| sort(it) == sort(one)).count() == 1)
+                new.listeners.iter().all(|one| after.iter().filter(|it| kind(it) == kind(one)).count() == 1)
             );
         }
     }

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use quinn::RecvStream;
 
-use super::frame::{Code, Header, kind, number};
-use super::qpack::{self, OfDecoder, instructions};
+use super::frame::{Code, Header, kind, varint};
+use super::qpack::{self, DecoderStream, instructions};
 use super::{Shared, settings};
 use crate::buffers::READ;
 
@@ -21,7 +21,7 @@ const CONTROL_FRAME: u64 = 4096;
 
 /// Reads a stream that the client has opened, until it ends.
 pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
-    if !shared.load.count() {
+    if !shared.flood.count() {
         return shared.fail(Code::ExcessiveLoad);
     }
     let mut bytes = Bytes::new();
@@ -30,13 +30,13 @@ pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
         CONTROL | QPACK_ENCODER | QPACK_DECODER if !shared.opens(of) => Err(Code::StreamCreation),
         CONTROL => control(&shared, &mut stream, bytes).await,
         QPACK_ENCODER => {
-            let read = |bytes: &[u8]| instructions::of_encoder(bytes);
-            instructed(&mut stream, bytes, read).await.map_err(|_| Code::QpackEncoderStream)
+            let read = |bytes: &[u8]| instructions::read_encoder_stream(bytes);
+            read_instructions(&mut stream, bytes, read).await.map_err(|_| Code::QpackEncoderStream)
         }
         QPACK_DECODER => {
-            let mut decoder = OfDecoder::default();
+            let mut decoder = DecoderStream::default();
             let read = |bytes: &[u8]| decoder.read(bytes);
-            instructed(&mut stream, bytes, read).await.map_err(|_| Code::QpackDecoderStream)
+            read_instructions(&mut stream, bytes, read).await.map_err(|_| Code::QpackDecoderStream)
         }
         PUSH => Err(Code::StreamCreation),
         _ => {
@@ -58,7 +58,7 @@ async fn kind_of(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
     let mut begun = Vec::new();
     loop {
         begun.extend_from_slice(&more(stream).await?);
-        if let Some((kind, length)) = number(&begun) {
+        if let Some((kind, length)) = varint(&begun) {
             begun.drain(..length);
             *rest = begun.into();
             return Some(kind);
@@ -79,7 +79,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
                 },
             }
         };
-        if !shared.load.count() {
+        if !shared.flood.count() {
             return Err(Code::ExcessiveLoad);
         }
         match of {
@@ -90,9 +90,9 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
             kind::SETTINGS | kind::DATA | kind::HEADERS | kind::PUSH_PROMISE => {
                 return Err(Code::FrameUnexpected);
             }
-            other if kind::OF_HTTP2.contains(&other) => return Err(Code::FrameUnexpected),
+            other if kind::RESERVED_FROM_HTTP2.contains(&other) => return Err(Code::FrameUnexpected),
             _ => {
-                if !pass_over(stream, &mut bytes, length).await {
+                if !skip(stream, &mut bytes, length).await {
                     return Ok(());
                 }
                 continue;
@@ -100,7 +100,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
         }
         let Some(payload) = payload(stream, &mut bytes, length).await? else { return Ok(()) };
         match of {
-            kind::SETTINGS => shared.takes.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
+            kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
             kind::GOAWAY => pushes.go_away(identifier(&payload)?)?,
             _ => pushes.allow(identifier(&payload)?)?,
         }
@@ -126,7 +126,7 @@ async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Res
 }
 
 /// Skips a payload. False if the stream ends first.
-async fn pass_over(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool {
+async fn skip(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool {
     loop {
         let passed = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
         drop(bytes.split_to(passed));
@@ -143,7 +143,7 @@ async fn pass_over(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) ->
 
 /// The push ID of GOAWAY and MAX_PUSH_ID. We never push.
 fn identifier(payload: &[u8]) -> Result<u64, Code> {
-    match number(payload) {
+    match varint(payload) {
         Some((identifier, length)) if length == payload.len() => Ok(identifier),
         _ => Err(Code::Frame),
     }
@@ -177,7 +177,7 @@ impl Pushes {
 }
 
 /// Reads QPACK instructions until the stream ends.
-async fn instructed(
+async fn read_instructions(
     stream: &mut RecvStream,
     mut bytes: Bytes,
     mut read: impl FnMut(&[u8]) -> Result<(), qpack::Error>,

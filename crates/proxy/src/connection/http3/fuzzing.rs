@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead};
 
-use super::load::Load;
+use super::flood::FloodLimit;
 use super::receive::{Frames, Part};
 use super::section;
 use crate::limits::Limits;
@@ -24,8 +24,8 @@ pub enum Http3Part {
 #[must_use]
 pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
     let limits = Limits::default();
-    let load = Rc::new(Load::new(limits.h3_control_frames));
-    let mut frames = Frames::new(section::largest(&limits), load);
+    let flood = Rc::new(FloodLimit::new(limits.h3_control_frames));
+    let mut frames = Frames::new(section::largest(&limits), flood);
     let mut parts: Vec<Http3Part> = Vec::new();
     for piece in stream.chunks(piece.max(1)) {
         let mut bytes = Bytes::copy_from_slice(piece);
