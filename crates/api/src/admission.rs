@@ -1,13 +1,12 @@
-//! Admission: from JSON to an [`Object`], and what an API server with the upstream CRDs would
-//! refuse.
+//! Admission: turns JSON into an [`Object`], and rejects what an API server with the upstream CRDs would reject.
 //!
-//! In the API server's order: unknown fields are pruned (`prune`, with a warning each), defaults
-//! are set (`defaults`), then `metadata` and `structure` are examined, and the CRDs' CEL
-//! rules last, and only where nothing is missing, too long, too many or of a wrong type. Kinds of
-//! Kubernetes itself have no CRD; `core_kinds` examines what a user of files gets wrong.
+//! The steps follow the API server's order. Unknown fields are pruned (`prune`, with a warning each), defaults are
+//! applied (`defaults`), and `metadata` and `structure` are validated. The CRDs' CEL rules run last, and only if
+//! nothing is missing, too long, too numerous or of the wrong type. Built-in Kubernetes kinds have no CRD;
+//! `core_kinds` checks them for the mistakes that people make in files.
 //!
-//! Stricter than an API server: an unknown field that could hide a protection is an error (`protections`). What a
-//! rejected object covers is still read ([`salvage`]), so that its traffic can be refused.
+//! It is stricter than an API server in one way: an unknown field that could hide a protection is an error
+//! (`protections`). The scope of a rejected object is still read ([`salvage`]), so that its traffic can be denied.
 
 mod core_kinds;
 mod corrections;
@@ -27,41 +26,41 @@ use serde_json::{Map, Value};
 use self::protections::Role;
 use crate::{
     cel::node::Node,
-    diagnostic::{Capped, Diagnostic},
+    diagnostic::{CappedDiagnostics, Diagnostic},
     field_path::{FieldPath, Step},
     kind::Kind,
     names::ObjectKey,
     object::Object,
-    schema::{Schema, Served, Shape, served},
+    schema::{Schema, ServedVersion, Shape, served},
 };
 
-/// Diagnostics of one rule that are reported for one object; further ones are counted.
+/// The maximum number of diagnostics per rule and object. Further ones are only counted.
 pub const MAX_DIAGNOSTICS_PER_RULE: usize = 100;
 
-/// What admission says about one object.
+/// The result of admission for one object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Admitted {
-    /// The object, defaults included; none if it is refused, or of a kind that is not read.
+    /// The object with defaults applied, or `None` if it was rejected or its kind is not supported.
     pub object: Option<Object>,
-    /// What it is called, where that can be told.
+    /// Its key, if that can be determined.
     pub key: Option<ObjectKey>,
-    /// Findings, in the order of the object's fields as far as they have one.
+    /// The diagnostics, in field order where possible.
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Admits an object as its creation would be: its status is dropped, as an API server drops it.
-/// An object without namespace gets `default`. The shapes of Gateway API v1.4 to v1.6 are converted.
+/// Admits an object as if it were being created, so its status is dropped. An object without a namespace gets
+/// `default`. The schemas of Gateway API v1.4 to v1.6 are accepted and converted.
 pub fn admit(value: Value) -> Admitted {
     admit_with(Status::Dropped, value)
 }
 
-/// Admits an object that a cluster holds, its status included. It may have been stored under an
-/// older CRD, and so break the rules of this one: it is validated against the current CRDs alone.
+/// Admits an object stored in a cluster, including its status. It is validated only against the current CRDs, so it
+/// may be rejected if it was stored under older ones.
 pub fn admit_stored(value: Value) -> Admitted {
     admit_with(Status::Kept, value)
 }
 
-/// What becomes of an object's status.
+/// Whether an object's status is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Status {
     Dropped,
@@ -80,23 +79,23 @@ fn admit_with(status: Status, value: Value) -> Admitted {
     let kind = identity.kind;
     let mut fields = match value {
         Value::Object(fields) => fields,
-        _ => Map::new(), // nothing else has a kind
+        _ => Map::new(), // unreachable: only objects have a kind
     };
     if status == Status::Dropped {
         fields.remove("status");
     }
-    let mut findings = Findings::default();
-    metadata::normalise(kind, &mut fields, &mut findings);
+    let mut ctx = ValidationContext::default();
+    metadata::normalise(kind, &mut fields, &mut ctx);
     let key = key_of(kind, &fields);
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
-    findings.role = Role::of(kind, &fields);
+    ctx.role = Role::of(kind, &fields);
     let object = match (served(kind, identity.version), policies::served(kind)) {
-        (Some(served), _) => admit_ours(kind, served, status, fields, &mut findings),
-        (None, Some(served)) => policies::admit(served, status, fields, &mut findings),
-        (None, None) => core_kinds::admit(kind, fields, &mut findings),
+        (Some(served), _) => admit_crd(kind, served, status, fields, &mut ctx),
+        (None, Some(served)) => policies::admit(served, status, fields, &mut ctx),
+        (None, None) => core_kinds::admit(kind, fields, &mut ctx),
     };
-    let object = object.filter(|_| !findings.refuse());
-    let mut diagnostics = findings.found.into_vec();
+    let object = object.filter(|_| !ctx.has_error());
+    let mut diagnostics = ctx.diagnostics.into_vec();
     for diagnostic in &mut diagnostics {
         diagnostic.object.clone_from(&key);
         diagnostic.document.clone_from(&document);
@@ -104,34 +103,34 @@ fn admit_with(status: Status, value: Value) -> Admitted {
     Admitted { object, key, diagnostics }
 }
 
-fn admit_ours(
+fn admit_crd(
     kind: Kind,
-    served: &Served,
+    served: &ServedVersion,
     status: Status,
     fields: Map<String, Value>,
-    findings: &mut Findings,
+    ctx: &mut ValidationContext,
 ) -> Option<Object> {
     let schema = if status == Status::Kept { &served.schema } else { served.schema_of_any_release() };
     let mut value = Value::Object(fields);
-    prune::prune(schema, &mut value, findings);
+    prune::prune(schema, &mut value, ctx);
     prune::prune_nulls(schema, &mut value);
     defaults::set(schema, &mut value);
     if let (Status::Dropped, Some(fields)) = (status, value.as_object_mut()) {
-        fields.remove("status"); // its default says that a controller is awaited
+        fields.remove("status"); // defaulting added a "Pending" status
     }
-    metadata::examine(kind, &value, findings);
-    structure::examine(schema, &value, findings);
-    if !findings.block_cel {
-        examine_cel(schema, &value, findings);
+    metadata::validate(kind, &value, ctx);
+    structure::validate(schema, &value, ctx);
+    if !ctx.block_cel {
+        validate_cel(schema, &value, ctx);
     }
-    if findings.refuse() {
+    if ctx.has_error() {
         return None;
     }
-    earlier_releases::convert(kind, &mut value, findings);
+    earlier_releases::convert(kind, &mut value, ctx);
     match (served.read)(value) {
         Ok(object) => Some(object),
         Err(error) => {
-            findings.push(Diagnostic::new(&rules::UNREADABLE, error.path, error.message));
+            ctx.push(Diagnostic::new(&rules::UNREADABLE, error.path, error.message));
             None
         }
     }
@@ -144,44 +143,44 @@ fn key_of(kind: Kind, fields: &Map<String, Value>) -> Option<ObjectKey> {
     Some(ObjectKey::new(kind, text("namespace").unwrap_or_default(), name))
 }
 
-/// Runs the CEL rules of a value and of everything below it.
-fn examine_cel(schema: &Schema, value: &Value, findings: &mut Findings) {
+/// Runs the CEL rules of a value and its descendants.
+fn validate_cel(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     for rule in &schema.rules {
         if !(rule.holds)(Node::new(value)) {
-            findings.report(rule.rule, rule.message);
+            ctx.report(rule.rule, rule.message);
         }
     }
-    each_child(schema, value, findings, examine_cel);
+    each_child(schema, value, ctx, validate_cel);
 }
 
-/// Calls `examine` for each part of a value that has a schema.
+/// Calls `validate` for each child of a value that has a schema.
 fn each_child(
     schema: &Schema,
     value: &Value,
-    findings: &mut Findings,
-    examine: fn(&Schema, &Value, &mut Findings),
+    ctx: &mut ValidationContext,
+    validate: fn(&Schema, &Value, &mut ValidationContext),
 ) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {
             for field in fields {
                 if let Some(value) = values.get(field.name) {
-                    findings.within(field.step.clone(), |findings| {
-                        examine(&field.schema, value, findings);
+                    ctx.within(field.step.clone(), |ctx| {
+                        validate(&field.schema, value, ctx);
                     });
                 }
             }
         }
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
             for (key, value) in entries {
-                findings.within(Step::Key(key.as_str().into()), |findings| {
-                    examine(schema, value, findings);
+                ctx.within(Step::Key(key.as_str().into()), |ctx| {
+                    validate(schema, value, ctx);
                 });
             }
         }
         (Shape::List(list), Value::Array(items)) => {
             for (index, item) in items.iter().enumerate() {
-                findings.within(Step::Index(index), |findings| {
-                    examine(&list.items, item, findings);
+                ctx.within(Step::Index(index), |ctx| {
+                    validate(&list.items, item, ctx);
                 });
             }
         }
@@ -189,21 +188,21 @@ fn each_child(
     }
 }
 
-/// Findings so far, and the place that is being looked at.
+/// The diagnostics so far, and the path of the value being validated.
 #[derive(Debug)]
-struct Findings {
-    found: Capped,
+struct ValidationContext {
+    diagnostics: CappedDiagnostics,
     path: FieldPath,
-    /// Whether something was found that keeps the CEL rules from running.
+    /// Whether an error was found that prevents the CEL rules from running.
     block_cel: bool,
     /// Decides which unknown fields are errors.
     role: Role,
 }
 
-impl Default for Findings {
+impl Default for ValidationContext {
     fn default() -> Self {
         Self {
-            found: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            diagnostics: CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE),
             path: FieldPath::ROOT,
             block_cel: false,
             role: Role::default(),
@@ -211,25 +210,25 @@ impl Default for Findings {
     }
 }
 
-impl Findings {
+impl ValidationContext {
     fn report(&mut self, rule: &'static crate::diagnostic::Rule, message: impl Into<String>) {
         self.push(Diagnostic::new(rule, self.path.clone(), message));
     }
 
     fn push(&mut self, diagnostic: Diagnostic) {
         self.block_cel |= rules::BLOCKING.contains(&diagnostic.rule);
-        self.found.push(diagnostic);
+        self.diagnostics.push(diagnostic);
     }
 
-    fn within<T>(&mut self, step: Step, look: impl FnOnce(&mut Self) -> T) -> T {
+    fn within<T>(&mut self, step: Step, visit: impl FnOnce(&mut Self) -> T) -> T {
         self.path.push(step);
-        let result = look(self);
+        let result = visit(self);
         self.path.pop();
         result
     }
 
-    fn refuse(&self) -> bool {
-        self.found.has_error()
+    fn has_error(&self) -> bool {
+        self.diagnostics.has_error()
     }
 }
 

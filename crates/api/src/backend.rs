@@ -1,4 +1,4 @@
-//! [`Backend`] of Envoy Gateway: endpoints that no Service has.
+//! Envoy Gateway's [`Backend`]: endpoints that are not behind a Service.
 
 use std::sync::Arc;
 
@@ -25,18 +25,18 @@ resource! {
 }
 
 object! {
-    /// What a Backend consists of.
+    /// The spec of a Backend.
     #[derive(Eq)]
     pub struct BackendSpec {
-        /// Whether endpoints are listed.
+        /// Whether the endpoints are listed or resolved dynamically.
         pub backend_type as "type": BackendType = json!("Endpoints"),
         /// The endpoints.
         pub endpoints: Vec<BackendEndpoint> [.items(1, 256).rules(&[&backends::FQDN_UNMIXED])],
-        /// What endpoints speak beyond HTTP/1.1.
+        /// The protocols that the endpoints support besides HTTP/1.1.
         pub app_protocols as "appProtocols": Vec<AppProtocol>,
-        /// Whether it is used only when others of the rule are unhealthy.
+        /// Whether it is used only when the rule's other backends are unhealthy.
         pub fallback: Option<bool>,
-        /// TLS towards the endpoints.
+        /// Upstream TLS settings.
         pub tls: Option<BackendTls>,
     }
     rules backends::BACKEND
@@ -53,9 +53,9 @@ open_enum! {
 }
 
 open_enum! {
-    /// What a Backend's endpoints speak.
+    /// The application protocols of a Backend's endpoints.
     pub enum AppProtocol {
-        /// HTTP/2 in clear.
+        /// Cleartext HTTP/2.
         H2c = "gateway.envoyproxy.io/h2c",
         /// WebSocket.
         Ws = "gateway.envoyproxy.io/ws",
@@ -68,13 +68,13 @@ object! {
     /// One endpoint, by exactly one of `fqdn`, `ip` and `unix`.
     #[derive(Eq)]
     pub struct BackendEndpoint {
-        /// A name that is resolved, again and again.
+        /// A hostname, which is resolved periodically.
         pub fqdn: Option<FqdnEndpoint>,
         /// An address.
         pub ip: Option<IpEndpoint>,
         /// A Unix socket.
         pub unix: Option<UnixSocket>,
-        /// The endpoint's own host name, for host rewrites and server names.
+        /// The endpoint's own hostname, for host rewrites and SNI.
         pub hostname: Option<PreciseHostname>,
         /// The zone that the endpoint is in.
         pub zone: Option<Arc<str>>,
@@ -83,7 +83,7 @@ object! {
 }
 
 text! {
-    /// A domain name, perhaps with trailing dot.
+    /// A domain name, with an optional trailing dot.
     pub struct Fqdn { min_length: 1, max_length: 253, pattern: &FQDN }
 }
 
@@ -93,13 +93,13 @@ object! {
     pub struct FqdnEndpoint {
         /// The name.
         pub hostname: Fqdn,
-        /// The port; the CRD admits 0.
+        /// The port. The CRD allows 0.
         pub port: u16 [.range(0, 65_535)],
     }
 }
 
 text! {
-    /// An IP address as the CRD's pattern takes it. The pattern takes texts that are no address.
+    /// A string that matches the CRD's IP address pattern, which also accepts some invalid addresses.
     pub struct AddressText { min_length: 3, max_length: 45, pattern: &IP_ADDRESS }
 }
 
@@ -109,7 +109,7 @@ object! {
     pub struct IpEndpoint {
         /// The address.
         pub address: AddressText,
-        /// The port; the CRD admits 0.
+        /// The port. The CRD allows 0.
         pub port: u16 [.range(0, 65_535)],
     }
 }
@@ -124,25 +124,25 @@ object! {
 }
 
 object! {
-    /// TLS towards a Backend's endpoints.
+    /// The upstream TLS settings of a Backend.
     #[derive(Eq)]
     pub struct BackendTls {
-        /// The CA certificates that they must descend from.
+        /// The CA certificates to verify the endpoints with.
         pub ca_certificate_refs as "caCertificateRefs": Vec<LocalObjectRef> [.max_items(8)],
-        /// The CA certificates by a well-known name, instead.
+        /// A well-known set of CA certificates to use instead.
         pub well_known_ca_certificates as "wellKnownCACertificates":
             Option<WellKnownCaCertificates>,
-        /// Whether certificates are taken unseen.
+        /// Whether certificate verification is skipped.
         pub insecure_skip_verify as "insecureSkipVerify": bool = json!(false),
         /// The server name to send.
         pub sni: Option<PreciseHostname>,
-        /// Whether the server name is that of the endpoint.
+        /// Whether the server name is the endpoint's hostname.
         pub auto_sni_from_endpoint_hostname as "autoSNIFromEndpointHostname": Option<bool>,
-        /// The certificate to show.
+        /// The client certificate.
         pub client_certificate_ref as "clientCertificateRef": Option<SecretObjectRef>,
-        /// The lowest version of TLS.
+        /// The minimum TLS version.
         pub min_version as "minVersion": Option<TlsVersion>,
-        /// The highest version of TLS.
+        /// The maximum TLS version.
         pub max_version as "maxVersion": Option<TlsVersion>,
         /// Cipher suites, by OpenSSL's names, for TLS 1.2 and below.
         pub ciphers: Vec<Arc<str>>,
@@ -152,7 +152,7 @@ object! {
         pub signature_algorithms as "signatureAlgorithms": Vec<Arc<str>>,
         /// Protocols to offer by ALPN; an empty list offers none.
         pub alpn_protocols as "alpnProtocols": Option<Vec<Arc<str>>>,
-        /// Fingerprints of the handshake to compute.
+        /// The TLS fingerprints to compute.
         pub fingerprints: Vec<TlsFingerprint>,
     }
     rules backends::BACKEND_TLS
@@ -161,7 +161,7 @@ object! {
 open_enum! {
     /// Versions of TLS.
     pub enum TlsVersion {
-        /// Whatever the engine thinks best.
+        /// The engine's default.
         Auto = "Auto",
         /// TLS 1.0.
         V1_0 = "1.0",
@@ -185,10 +185,10 @@ open_enum! {
 }
 
 object! {
-    /// How a Backend is.
+    /// The status of a Backend.
     #[derive(Eq, Default)]
     pub struct BackendStatus {
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])],
     }
 }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 resource! {
-    /// How to speak TLS to backends. Source: GEP-1897.
+    /// Configures TLS to backends. Source: GEP-1897.
     pub struct BackendTlsPolicy: BackendTlsPolicy {
         spec: BackendTlsPolicySpec,
         status: PolicyStatus,
@@ -22,32 +22,32 @@ resource! {
 }
 
 object! {
-    /// Which backends, and how they are checked.
+    /// The backends, and how their certificates are validated.
     #[derive(Eq)]
     pub struct BackendTlsPolicySpec {
         /// The backends.
         pub target_refs as "targetRefs": Vec<PolicyTargetRef> [
             .items(1, 16).rules(references::TARGETS)
         ] = Required,
-        /// How they are checked.
+        /// How their certificates are validated.
         pub validation: BackendTlsValidation,
-        /// Options of the implementation.
+        /// Implementation-specific options.
         pub options: BTreeMap<Arc<str>, Arc<str>> [.max_properties(16).max_length(4096)],
     }
 }
 
 object! {
-    /// How backends are checked.
+    /// How backend certificates are validated.
     #[derive(Eq)]
     pub struct BackendTlsValidation {
-        /// The CA certificates that they must descend from.
+        /// The CA certificates to verify them with.
         pub ca_certificate_refs as "caCertificateRefs": Vec<LocalObjectRef> [.items(1, 8)],
-        /// The CA certificates by a well-known name, instead.
+        /// A well-known set of CA certificates to use instead.
         pub well_known_ca_certificates as "wellKnownCACertificates":
             Option<WellKnownCaCertificates>,
-        /// The server name to send, and to expect unless `subject_alt_names` are given.
+        /// The server name (SNI). The certificate must match it, unless `subject_alt_names` is set.
         pub hostname: PreciseHostname,
-        /// The names to expect, instead.
+        /// The names that the certificate must match instead.
         pub subject_alt_names as "subjectAltNames": Vec<SubjectAltName> [.max_items(5)],
     }
     rules &[&policies::ONE_CA_SOURCE]
@@ -56,7 +56,7 @@ object! {
 open_enum! {
     /// Well-known sets of CA certificates.
     pub enum WellKnownCaCertificates limits TextLimits::NONE.min_length(1).max_length(253).pattern(&WELL_KNOWN_CA); {
-        /// Those of the operating system.
+        /// The operating system's trust store.
         System = "System",
     }
 }
@@ -67,12 +67,12 @@ text! {
 }
 
 object! {
-    /// A name in a certificate.
+    /// A subject alternative name.
     #[derive(Eq)]
     pub struct SubjectAltName {
         /// Which of the fields applies.
         pub name_type as "type": SubjectAltNameType,
-        /// A DNS name, perhaps with wildcard.
+        /// A DNS name, optionally with a wildcard.
         pub hostname: Option<Hostname>,
         /// A URI, such as a SPIFFE ID.
         pub uri: Option<Uri>,
@@ -81,7 +81,7 @@ object! {
 }
 
 open_enum! {
-    /// Types of names in certificates.
+    /// The types of subject alternative names.
     pub enum SubjectAltNameType {
         /// `hostname` applies.
         Hostname = "Hostname",

@@ -1,7 +1,7 @@
-//! The CRDs' `x-kubernetes-validations`, in Rust, one function a rule.
+//! The CRDs' `x-kubernetes-validations`, implemented in Rust with one function per rule.
 //!
-//! They run after defaulting, on JSON rather than on our types, because the API server runs them
-//! even where a pattern or a length is broken, and then reports both.
+//! They run after defaulting, on JSON rather than on our types, because the API server runs them even if a pattern
+//! or length is violated, and then reports both.
 
 pub(crate) mod backends;
 pub(crate) mod cluster_settings;
@@ -25,18 +25,18 @@ use crate::diagnostic::Rule;
 /// One CEL rule.
 #[derive(Debug)]
 pub(crate) struct CelRule {
-    /// What a violation is reported as.
+    /// The diagnostic rule for a violation.
     pub(crate) rule: &'static Rule,
-    /// What a violation is, in our words.
+    /// Our message for a violation.
     pub(crate) message: &'static str,
-    /// The first eight hexadecimal digits of the SHA-256 of the rule's expression as the CRD has
-    /// it, so that a changed rule is noticed when the CRDs are taken up anew.
+    /// The first eight hexadecimal digits of the SHA-256 of the CRD's expression, so that a changed rule is noticed
+    /// when the CRDs are updated.
     pub(crate) upstream: &'static str,
     /// Whether the rule holds for a value.
     pub(crate) holds: fn(Node<'_>) -> bool,
 }
 
-/// CEL's `all(a, exists_one(b, same(a, b)))`, for a relation that everything has to itself.
+/// CEL's `all(a, exists_one(b, same(a, b)))`, for a reflexive relation.
 fn all_distinct<'a>(
     items: &(impl Iterator<Item = Node<'a>> + Clone),
     same: impl Fn(Node<'a>, Node<'a>) -> bool,

@@ -1,7 +1,7 @@
-//! [`ClusterSettings`]: how connections to backends and requests over them are handled.
+//! [`ClusterSettings`]: the settings for upstream connections and requests.
 //!
-//! The same block stands in several kinds of Envoy Gateway: read [`load_balancer`], [`health_check`],
-//! [`retry`] and [`connections`], one subject each.
+//! Several Envoy Gateway kinds share this block. See [`load_balancer`], [`health_check`], [`retry`] and
+//! [`connections`].
 
 pub mod connections;
 pub mod health_check;
@@ -19,59 +19,59 @@ use crate::{
 };
 
 object! {
-    /// How connections to backends and requests over them are handled.
+    /// The settings for upstream connections and requests.
     pub struct ClusterSettings {
-        /// Limits beyond which requests are refused.
+        /// Circuit breaker limits.
         pub circuit_breaker as "circuitBreaker": Option<CircuitBreaker>,
-        /// Buffers, and connections made ahead of need.
+        /// Buffer limits and preconnecting.
         pub connection: Option<conn::BackendConnection>,
-        /// How names of backends are resolved.
+        /// DNS resolution of backend hostnames.
         pub dns: Option<Dns>,
-        /// When an endpoint counts as well.
+        /// Active and passive health checks.
         pub health_check as "healthCheck": Option<health_check::HealthCheck>,
-        /// HTTP/2 towards backends.
+        /// Upstream HTTP/2 settings.
         pub http2: Option<conn::Http2Settings>,
-        /// How endpoints are chosen.
+        /// The load balancing policy.
         pub load_balancer as "loadBalancer": Option<load_balancer::LoadBalancer>,
-        /// Whether backends are told the client's address.
+        /// Whether to send the PROXY protocol to backends.
         pub proxy_protocol as "proxyProtocol": Option<conn::ProxyProtocol>,
-        /// When a request is tried again.
+        /// The retry policy.
         pub retry: Option<retry::Retry>,
-        /// Probes over idle connections.
+        /// TCP keepalive settings.
         pub tcp_keepalive as "tcpKeepalive": Option<conn::TcpKeepalive>,
-        /// How long things may take.
+        /// Timeouts.
         pub timeout: Option<Timeouts>,
     }
     rules rules::CLUSTER_SETTINGS
 }
 
-/// The most that Envoy counts to.
+/// The maximum of Envoy's 32-bit limits.
 const MAX_COUNT: i64 = 4_294_967_295;
-/// Limits of a circuit breaker by default.
+/// The default of each circuit breaker limit.
 const DEFAULT_LIMIT: u32 = 1024;
 
 object! {
-    /// Limits beyond which requests are refused.
+    /// Circuit breaker limits, beyond which requests are rejected.
     #[derive(Eq)]
     pub struct CircuitBreaker {
-        /// Connections to a backend at once.
+        /// The maximum number of connections to a backend.
         pub max_connections as "maxConnections":
             Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
-        /// Requests that wait for a connection.
+        /// The maximum number of requests waiting for a connection.
         pub max_pending_requests as "maxPendingRequests":
             Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
-        /// Requests at once.
+        /// The maximum number of concurrent requests.
         pub max_parallel_requests as "maxParallelRequests":
             Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
-        /// Retries at once.
+        /// The maximum number of concurrent retries.
         pub max_parallel_retries as "maxParallelRetries":
             Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
-        /// Requests over one connection before it is closed; unlimited if absent.
+        /// The number of requests after which a connection is closed. Unlimited if absent.
         pub max_requests_per_connection as "maxRequestsPerConnection":
             Option<u32> [.range(0, MAX_COUNT).any_format()],
         /// Limits for each endpoint.
         pub per_endpoint as "perEndpoint": Option<PerEndpointLimits>,
-        /// Retries as a share of requests.
+        /// Limits retries to a share of the active requests.
         pub retry_budget as "retryBudget": Option<RetryBudget>,
     }
 }
@@ -80,46 +80,46 @@ object! {
     /// Limits for each endpoint.
     #[derive(Eq)]
     pub struct PerEndpointLimits {
-        /// Connections to the endpoint at once.
+        /// The maximum number of connections to one endpoint.
         pub max_connections as "maxConnections":
             Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
     }
 }
 
 object! {
-    /// Retries as a share of the requests that are under way.
+    /// Limits retries to a share of the active requests.
     #[derive(Eq)]
     pub struct RetryBudget {
         /// The share.
         pub percent: Fraction,
-        /// Retries that are allowed whatever the share is.
+        /// The number of concurrent retries that is always allowed.
         pub min_retry_concurrency as "minRetryConcurrency": Option<i32>,
     }
 }
 
 object! {
-    /// How names of backends are resolved.
+    /// DNS resolution of backend hostnames.
     #[derive(Eq)]
     pub struct Dns {
-        /// How often, where the time to live does not say.
+        /// The refresh interval, unless the TTL is used.
         pub dns_refresh_rate as "dnsRefreshRate": Option<Duration>,
-        /// Addresses of which families are taken.
+        /// The address families to resolve.
         pub lookup_family as "lookupFamily": Option<DnsLookupFamily>,
-        /// Whether the time to live of an answer says when to ask again.
+        /// Whether a record's TTL sets the refresh interval.
         pub respect_dns_ttl as "respectDnsTtl": Option<bool>,
     }
 }
 
 open_enum! {
-    /// Families of addresses that a name may have.
+    /// The address families to resolve.
     pub enum DnsLookupFamily {
-        /// IPv4 alone.
+        /// IPv4 only.
         Ipv4 = "IPv4",
-        /// IPv6 alone.
+        /// IPv6 only.
         Ipv6 = "IPv6",
-        /// IPv6 where there is no IPv4.
+        /// IPv4, falling back to IPv6.
         Ipv4Preferred = "IPv4Preferred",
-        /// IPv4 where there is no IPv6.
+        /// IPv6, falling back to IPv4.
         Ipv6Preferred = "IPv6Preferred",
         /// Both.
         Ipv4AndIpv6 = "IPv4AndIPv6",
@@ -127,38 +127,38 @@ open_enum! {
 }
 
 object! {
-    /// How long things may take.
+    /// Upstream timeouts.
     #[derive(Eq)]
     pub struct Timeouts {
-        /// Of HTTP.
+        /// HTTP timeouts.
         pub http: Option<HttpTimeouts>,
-        /// Of TCP.
+        /// TCP timeouts.
         pub tcp: Option<TcpTimeouts>,
     }
 }
 
 object! {
-    /// How long requests and their connections may take.
+    /// Upstream HTTP timeouts.
     #[derive(Eq)]
     pub struct HttpTimeouts {
-        /// A connection without requests.
+        /// How long a connection may have no requests.
         pub connection_idle_timeout as "connectionIdleTimeout": Option<Duration>,
-        /// A connection in all.
+        /// The maximum lifetime of a connection.
         pub max_connection_duration as "maxConnectionDuration": Option<Duration>,
-        /// A request with its response.
+        /// The maximum duration of a request and its response.
         pub max_stream_duration as "maxStreamDuration": Option<Duration>,
-        /// A response, from the end of its request.
+        /// The time allowed for the response, from the end of the request.
         pub request_timeout as "requestTimeout": Option<Duration>,
-        /// A request of which nothing moves.
+        /// How long a stream may be idle.
         pub stream_idle_timeout as "streamIdleTimeout": Option<Duration>,
     }
 }
 
 object! {
-    /// How long connections may take.
+    /// Upstream TCP timeouts.
     #[derive(Eq)]
     pub struct TcpTimeouts {
-        /// To be made.
+        /// The time allowed to connect.
         pub connect_timeout as "connectTimeout": Option<Duration>,
     }
 }

@@ -1,7 +1,7 @@
-//! Shapes of Kubernetes' own API that other kinds embed: containers, volumes, scaling and the like.
+//! The schemas of built-in Kubernetes types that other kinds embed: containers, volumes, scaling and the like.
 //!
-//! Their schemas are those of the CRDs that embed them: types, required fields, defaults and lists
-//! keyed by fields, which is all that a CRD's generator takes over from them.
+//! They match the CRDs that embed them: types, required fields, defaults and keyed lists, which is all that a CRD
+//! generator carries over.
 
 mod containers;
 mod pods;
@@ -15,41 +15,41 @@ use serde_json::Value;
 
 use crate::{
     patterns::QUANTITY,
-    schema::{Described, Integer, List, ReadError, Schema, Shape, Unique},
+    schema::{Integer, List, ReadError, Schema, SchemaType, Shape, Unique},
     text::TextLimits,
 };
 
-/// A value of Kubernetes' type `T`, as it is written.
+/// A value of the Kubernetes type `T`, as written.
 ///
-/// It stays JSON, since patches and merges work on that, and becomes a `T` for whoever needs one.
+/// It stays JSON, since patches and merges work on that, and is decoded into a `T` on demand.
 pub struct Embedded<T> {
     written: Value,
     of_type: PhantomData<fn() -> T>,
 }
 
-/// A type of Kubernetes that other kinds embed.
+/// A Kubernetes type that other kinds embed.
 pub(crate) trait CoreShape {
     fn schema() -> Schema;
 }
 
 impl<T> Embedded<T> {
-    /// The value as it is written, defaults included.
+    /// The value as written, with defaults applied.
     pub const fn as_json(&self) -> &Value {
         &self.written
     }
 }
 
 impl<T: DeserializeOwned> Embedded<T> {
-    /// The value as Kubernetes' type.
+    /// Decodes the value.
     ///
     /// # Errors
-    /// Where it does not fit the type, which admission has ruled out.
+    /// If it does not fit the type, which admission has ruled out.
     pub fn typed(&self) -> Result<T, serde_json::Error> {
         T::deserialize(&self.written)
     }
 }
 
-impl<T: CoreShape> Described for Embedded<T> {
+impl<T: CoreShape> SchemaType for Embedded<T> {
     fn schema() -> Schema {
         T::schema()
     }
@@ -84,7 +84,7 @@ impl<T> fmt::Debug for Embedded<T> {
     }
 }
 
-/// Functions that give schemas of objects. A field marked `!` is required; a default follows `=`.
+/// Defines functions that return object schemas. A field marked `!` is required, and a default follows `=>`.
 macro_rules! shapes {
     ($($name:ident {
         $($field:ident $(! $(@ $never:tt)*)? : $schema:expr $(=> $default:tt)?),* $(,)?
@@ -92,7 +92,7 @@ macro_rules! shapes {
         $(pub(super) fn $name() -> $crate::schema::Schema {
             $crate::schema::Schema::object(
                 vec![$(
-                    $crate::schema::Field::optionally(stringify!($field), $schema)
+                    $crate::schema::Field::with_schema(stringify!($field), $schema)
                         $(.if_absent($crate::core_shapes::shapes!(@required $($never)*)))?
                         $(.if_absent(serde_json::json!($default)))?,
                 )*],
@@ -168,7 +168,7 @@ fn quantity() -> Schema {
     Schema::of(Shape::IntOrText(vec![&QUANTITY]))
 }
 
-/// An object of which CRDs keep no field.
+/// An object whose fields the CRDs all prune.
 fn nothing() -> Schema {
     Schema::object(Vec::new(), &[])
 }
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shapes_are_those_of_kubernetes() {
+    fn the_schemas_match_the_kubernetes_types() {
         every_property_is_one_of::<k8s::Affinity>();
         every_property_is_one_of::<k8s::Container>();
         every_property_is_one_of::<k8s::DaemonSetUpdateStrategy>();

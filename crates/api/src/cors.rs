@@ -11,26 +11,26 @@ use crate::{
 };
 
 object! {
-    /// Which other origins browsers may use the route from, and how.
+    /// A cross-origin resource sharing policy.
     #[derive(Eq)]
     pub struct Cors {
-        /// The origins.
+        /// The allowed origins.
         pub allow_origins as "allowOrigins": Vec<CorsOrigin> [
             .max_items(64).set().rules(&[&filters::WILDCARD_ALONE])
         ],
-        /// Whether with credentials.
+        /// Whether credentials are allowed.
         pub allow_credentials as "allowCredentials": Option<bool>,
-        /// By which methods.
+        /// The allowed methods.
         pub allow_methods as "allowMethods": Vec<CorsMethod> [
             .max_items(9).set().rules(&[&filters::WILDCARD_ALONE])
         ],
-        /// With which request headers.
+        /// The allowed request headers.
         pub allow_headers as "allowHeaders": Vec<HeaderName> [
             .max_items(64).set().rules(&[&filters::WILDCARD_ALONE])
         ],
         /// Response headers that scripts may see.
         pub expose_headers as "exposeHeaders": Vec<HeaderName> [.max_items(64).set()],
-        /// How many seconds browsers may remember the answer, at least 1; by default 5.
+        /// How long browsers may cache a preflight response, in seconds: at least 1, and 5 by default.
         pub max_age as "maxAge": u32 [.min(1)] = json!(5),
     }
 }
@@ -41,7 +41,7 @@ text! {
 }
 
 open_enum! {
-    /// A method that browsers may use, or all.
+    /// An allowed method, or all of them.
     pub enum CorsMethod {
         /// GET.
         Get = "GET",

@@ -2,20 +2,21 @@
 
 mod capped;
 
-pub use capped::{Capped, grouped};
+pub use crate::deprecated::diagnostic::*;
+pub use capped::{CappedDiagnostics, with_separators};
 
 use std::{fmt, path::PathBuf, sync::Arc};
 
-use crate::{field_path::FieldPath, names::ObjectKey, unread::Target};
+use crate::{field_path::FieldPath, names::ObjectKey, unsupported::Target};
 
-/// How much a finding matters.
+/// The severity of a diagnostic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
     /// Worth knowing; nothing needs to change.
     Info,
-    /// Something has no effect, or will surprise.
+    /// Something has no effect, or may be surprising.
     Warning,
-    /// Something is refused or will not be served.
+    /// Something is rejected or will not be served.
     Error,
 }
 
@@ -36,8 +37,8 @@ impl fmt::Display for Severity {
     }
 }
 
-/// What a finding is called everywhere: one row of a table that conditions, `check`, logs and
-/// `docs/reference/diagnostics.md` are rendered from.
+/// One kind of diagnostic. Conditions, `check`, logs and `docs/reference/diagnostics.md` are all rendered from
+/// these rules.
 ///
 /// Codes are stable: `PC01xx` files and YAML, `PC02xx` admission, `PC03xx` Gateways and listeners,
 /// `PC04xx` routes, `PC05xx` backends and grants, `PC06xx` TLS, `PC07xx` lint, `PC08xx` engines.
@@ -45,18 +46,18 @@ impl fmt::Display for Severity {
 pub struct Rule {
     /// The stable code, such as `PC0203`.
     pub code: &'static str,
-    /// How much it matters.
+    /// Its severity.
     pub severity: Severity,
-    /// What is wrong, in a few words without particulars.
+    /// A short, generic description of the problem.
     pub summary: &'static str,
     /// What to do about it.
     pub hint: &'static str,
 }
 
-/// Where in the user's files something is.
+/// A position in the user's files.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The file; `-` is the standard input.
+    /// The file, or `-` for standard input.
     pub file: Arc<PathBuf>,
     /// The line, from 1.
     pub line: u32,
@@ -70,7 +71,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// What a document says of itself, where that is not enough for an [`ObjectKey`]: its kind is not known, or it has no
+/// A document's identifying fields, when they do not make an [`ObjectKey`] because its kind is unknown or it has no
 /// name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Document {
@@ -82,12 +83,12 @@ pub struct Document {
     pub namespace: Option<String>,
     /// `metadata.name`.
     pub name: Option<String>,
-    /// What it attaches to, as far as that is of kinds that are served.
+    /// Its targets, limited to kinds that we serve.
     pub targets: Vec<Target>,
 }
 
 impl fmt::Display for Document {
-    /// As an object's key is written, as far as it goes: `HTTPRoutes/edge/web`, `Gateway`, or nothing.
+    /// Formatted like an object's key, as far as possible: `HTTPRoutes/edge/web`, `Gateway`, or empty.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(kind) = &self.kind else { return Ok(()) };
         f.write_str(kind)?;
@@ -99,72 +100,73 @@ impl fmt::Display for Document {
     }
 }
 
-/// One finding.
+/// One problem or note.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// What kind of finding it is.
+    /// The rule that it is an instance of.
     pub rule: &'static Rule,
-    /// The object it is about, where one could be told.
+    /// The object that it is about, if that could be identified.
     pub object: Option<ObjectKey>,
-    /// What the document says of itself, where no object could be told.
+    /// The document's identifying fields, if no object could be identified.
     pub document: Option<Box<Document>>,
     /// The field it is about; [`FieldPath::ROOT`] for the object itself.
     pub path: FieldPath,
-    /// One line with the particulars.
+    /// The details, in one line.
     pub message: String,
-    /// What to do, when it can be said more exactly than the rule says it.
+    /// A hint that is more specific than the rule's.
     pub hint: Option<String>,
-    /// Where it was written, filled in by whoever read the file.
+    /// Its position in a file, filled in by the file reader.
     pub position: Option<Position>,
-    /// How many findings of its rule it stands for, if it is the count that ends a [`Capped`] list; else 0.
+    /// For the summary entry of a [`CappedDiagnostics`] list, the number of diagnostics that it stands for.
+    /// Otherwise 0.
     pub omitted: usize,
 }
 
 impl Diagnostic {
-    /// A finding at a field, yet without object and position.
+    /// Creates a diagnostic for a field, without an object or position.
     pub fn new(rule: &'static Rule, path: FieldPath, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { rule, object: None, document: None, path, message, hint: None, position: None, omitted: 0 }
     }
 
-    /// The same finding, about this object.
+    /// Sets the object.
     #[must_use]
     pub fn about(mut self, object: ObjectKey) -> Self {
         self.object = Some(object);
         self
     }
 
-    /// The same finding with a more exact hint than its rule's.
+    /// Sets a hint that is more specific than the rule's.
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// The same finding, at this place in a file.
+    /// Sets the position.
     #[must_use]
     pub fn at(mut self, position: Position) -> Self {
         self.position = Some(position);
         self
     }
 
-    /// What it is about, in a word: the object's key, or what the document says of itself.
+    /// The object's key, or else the document's identifying fields.
     pub fn subject(&self) -> Option<String> {
         let document = || self.document.as_ref().map(ToString::to_string).filter(|text| !text.is_empty());
         self.object.as_ref().map(ToString::to_string).or_else(document)
     }
 
-    /// How much it matters.
+    /// The rule's severity.
     pub const fn severity(&self) -> Severity {
         self.rule.severity
     }
 
-    /// Whether it refuses something.
+    /// Whether it is an error.
     pub fn is_error(&self) -> bool {
         self.rule.severity == Severity::Error
     }
 
-    /// The exact hint, or else the rule's.
+    /// The specific hint, or else the rule's.
     pub fn hint(&self) -> &str {
         self.hint.as_deref().unwrap_or(self.rule.hint)
     }

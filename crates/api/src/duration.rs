@@ -1,4 +1,4 @@
-//! [`Duration`] as GEP-2257 writes it.
+//! [`Duration`] in the format of GEP-2257.
 
 use std::{fmt, str::FromStr, time};
 
@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use crate::{
     patterns::DURATION,
-    schema::{Described, ReadError, Schema, serde_by_value},
+    schema::{ReadError, Schema, SchemaType, serde_by_value},
     text::TextLimits,
 };
 
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Duration(time::Duration);
 
-/// A text that is no [`Duration`].
+/// A string that is not a valid [`Duration`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "must be a duration such as 10s, 1h30m or 500ms: one to four numbers, each followed by h, m, s or ms"
@@ -26,12 +26,12 @@ pub struct Duration(time::Duration);
 pub struct InvalidDuration;
 
 impl Duration {
-    /// The span.
+    /// The duration.
     pub const fn get(self) -> time::Duration {
         self.0
     }
 
-    /// Whether it is zero, which in timeouts means none.
+    /// Whether it is zero, which disables a timeout.
     pub const fn is_zero(self) -> bool {
         self.0.is_zero()
     }
@@ -69,7 +69,7 @@ fn milliseconds(unit: &str) -> Option<u64> {
 }
 
 impl fmt::Display for Duration {
-    /// In descending units. Sums beyond 99,999 hours have more digits than GEP-2257 lets one write.
+    /// Formats in descending units. Beyond 99,999 hours the result has more digits than GEP-2257 allows.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0.as_millis();
         if rest == 0 {
@@ -92,7 +92,7 @@ impl fmt::Debug for Duration {
     }
 }
 
-impl Described for Duration {
+impl SchemaType for Duration {
     fn schema() -> Schema {
         Schema::text(TextLimits { pattern: Some(&DURATION), ..TextLimits::NONE })
     }
@@ -129,14 +129,14 @@ mod tests {
     }
 
     #[test]
-    fn what_gep_2257_excludes_is_refused() {
+    fn formats_outside_gep_2257_are_rejected() {
         for wrong in ["", "10", "1.5s", "-1s", "1d", "100000s", "1h1h1h1h1h", "1us", " 1s", "s"] {
             assert_eq!(millis(wrong), None, "{wrong}");
         }
     }
 
     #[test]
-    fn a_duration_is_written_so_that_it_reads_back() {
+    fn a_duration_round_trips() {
         for (text, written) in [("90m", "1h30m"), ("1500ms", "1s500ms"), ("0ms", "0s")] {
             assert_eq!(text.parse::<Duration>().map(|d| d.to_string()), Ok(written.to_owned()));
         }

@@ -1,6 +1,6 @@
-//! [`EnvoyProxy`] of Envoy Gateway: how the proxies of a GatewayClass or Gateway are set up.
+//! Envoy Gateway's [`EnvoyProxy`]: the settings for the proxies of a GatewayClass or Gateway.
 //!
-//! What one field does on which engine is decided in resolution; here is only what can be written.
+//! This module defines only the schema. Resolution decides what each field does on each engine.
 
 pub mod bootstrap;
 pub mod dynamic_modules;
@@ -29,7 +29,7 @@ use crate::{
 };
 
 resource! {
-    /// How the proxies of a GatewayClass or Gateway are set up.
+    /// The settings for the proxies of a GatewayClass or Gateway.
     pub struct EnvoyProxy: EnvoyProxy {
         spec: EnvoyProxySpec,
         status: EnvoyProxyStatus,
@@ -37,44 +37,44 @@ resource! {
 }
 
 object! {
-    /// How proxies are set up. Every field may be absent.
+    /// The settings for proxies. Every field is optional.
     pub struct EnvoyProxySpec {
-        /// TLS towards backends that have TLS.
+        /// Upstream TLS settings, for backends that use TLS.
         pub backend_tls as "backendTLS": Option<upstream_tls::UpstreamTls>,
-        /// Envoy's own bootstrap.
+        /// Overrides Envoy's bootstrap.
         pub bootstrap: Option<bootstrap::Bootstrap>,
-        /// Threads that serve; as many as there are processors if absent.
+        /// The number of worker threads; one per CPU if absent.
         pub concurrency: Option<i32>,
         /// Dynamic modules that policies may use.
         pub dynamic_modules as "dynamicModules":
             Vec<dynamic_modules::DynamicModule> [.max_items(16).unique_by(&["name"])],
-        /// Further arguments for Envoy.
+        /// Additional command-line arguments for Envoy.
         pub extra_args as "extraArgs": Vec<Arc<str>>,
-        /// Filters that are moved from their places, one after the other.
+        /// Changes to the filter order, applied in sequence.
         pub filter_order as "filterOrder": Vec<filter_order::FilterPosition>,
-        /// Where locations of clients come from.
+        /// The GeoIP provider.
         pub geo_ip as "geoIP": Option<geo_ip::GeoIp>,
-        /// Families of addresses that listeners and Services have; IPv4 if absent.
+        /// The IP families of listeners and Services; IPv4 if absent.
         pub ip_family as "ipFamily": Option<IpFamily>,
-        /// What the proxies log of themselves.
+        /// The proxies' log levels.
         pub logging: Option<logging::Logging> = json!({"level": {"default": "warn"}}),
-        /// How scripts are validated.
+        /// How Lua scripts are validated.
         pub lua: Option<lua::Lua>,
-        /// How scripts are validated, by an older field.
+        /// The older field for how Lua scripts are validated.
         pub lua_validation as "luaValidation": Option<lua::LuaValidation>,
-        /// Whether routes share what leads to the same backends.
+        /// Whether routes to the same backends share their clusters.
         pub merge_backends as "mergeBackends": Option<MergeBackends>,
         /// Whether all Gateways of the class share one set of proxies.
         pub merge_gateways as "mergeGateways": Option<bool>,
-        /// How this object and a less specific one make one.
+        /// How this object is merged with a less specific one.
         pub merge_type as "mergeType": Option<MergeType>,
-        /// Whether rules are tried in the order in which they are written, not by how specific they are.
+        /// Whether rules are matched in the order written, rather than by specificity.
         pub preserve_route_order as "preserveRouteOrder": Option<bool>,
         /// Where the proxies run.
         pub provider: Option<provider::Provider>,
-        /// Whether requests go to endpoints or to the address of their Service.
+        /// Whether requests go to a Service's endpoints or to its cluster IP.
         pub routing_type as "routingType": Option<RoutingType>,
-        /// How proxies end.
+        /// Graceful shutdown settings.
         pub shutdown: Option<shutdown::Shutdown>,
         /// Access logs, metrics and traces.
         pub telemetry: Option<telemetry::Telemetry>,
@@ -83,11 +83,11 @@ object! {
 }
 
 open_enum! {
-    /// Families of addresses.
+    /// IP families.
     pub enum IpFamily {
-        /// IPv4 alone.
+        /// IPv4 only.
         Ipv4 = "IPv4",
-        /// IPv6 alone.
+        /// IPv6 only.
         Ipv6 = "IPv6",
         /// Both.
         DualStack = "DualStack",
@@ -95,9 +95,9 @@ open_enum! {
 }
 
 open_enum! {
-    /// How two objects make one.
+    /// How two objects are merged.
     pub enum MergeType {
-        /// The more specific one alone counts.
+        /// The more specific one replaces the other.
         Replace = "Replace",
         /// By Kubernetes' strategic merge: lists that have keys are merged by them.
         StrategicMerge = "StrategicMerge",
@@ -107,9 +107,9 @@ open_enum! {
 }
 
 open_enum! {
-    /// Where requests to a Service go. The CRD admits any text.
+    /// Where requests to a Service go. The CRD accepts any string.
     pub enum RoutingType limits TextLimits::NONE; {
-        /// To the Service's own address.
+        /// To the Service's cluster IP.
         Service = "Service",
         /// To its endpoints.
         Endpoint = "Endpoint",
@@ -126,21 +126,21 @@ object! {
 }
 
 object! {
-    /// What was made of the object.
+    /// The status of an EnvoyProxy.
     #[derive(Eq, Default)]
     pub struct EnvoyProxyStatus {
-        /// Verdicts, one for each GatewayClass and Gateway that uses it.
+        /// One entry for each GatewayClass and Gateway that uses it.
         pub ancestors: Vec<EnvoyProxyAncestor>,
     }
 }
 
 object! {
-    /// A verdict for one who uses the object.
+    /// The status for one GatewayClass or Gateway.
     #[derive(Eq)]
     pub struct EnvoyProxyAncestor {
         /// The GatewayClass or Gateway.
         pub ancestor_ref as "ancestorRef": ParentRef,
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [.unique_by(&["type"])],
     }
 }

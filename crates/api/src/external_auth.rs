@@ -1,4 +1,4 @@
-//! Asking a service whether a request may pass. Source: GEP-1494.
+//! External authorization. Source: GEP-1494.
 
 use std::sync::Arc;
 
@@ -11,38 +11,38 @@ use crate::{
 };
 
 object! {
-    /// The filter `ExternalAuth`.
+    /// The `ExternalAuth` filter.
     #[derive(Eq)]
     pub struct ExternalAuth {
-        /// How to ask.
+        /// The protocol of the check request.
         pub protocol: ExternalAuthProtocol,
-        /// Whom to ask.
+        /// The authorization service.
         pub backend_ref as "backendRef": BackendObjectRef,
-        /// Details for gRPC.
+        /// gRPC settings.
         pub grpc: Option<GrpcAuth>,
-        /// Details for HTTP.
+        /// HTTP settings.
         pub http: Option<HttpAuth>,
-        /// Whether to send the request's body along.
+        /// Whether to include the request body in the check request.
         pub forward_body as "forwardBody": Option<ForwardBody>,
     }
     rules filters::EXTERNAL_AUTH
 }
 
 open_enum! {
-    /// How to ask an authorisation service.
+    /// The protocol of an authorization service.
     pub enum ExternalAuthProtocol {
-        /// By plain HTTP requests.
+        /// Plain HTTP.
         Http = "HTTP",
-        /// By Envoy's `ext_authz` gRPC protocol.
+        /// Envoy's `ext_authz` gRPC protocol.
         Grpc = "GRPC",
     }
 }
 
 object! {
-    /// Asking by gRPC.
+    /// The settings for a gRPC authorization service.
     #[derive(Eq, Default)]
     pub struct GrpcAuth {
-        /// Further request headers that are sent along.
+        /// Additional request headers to include in the check request.
         pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).set()],
     }
 }
@@ -53,24 +53,24 @@ text! {
 }
 
 object! {
-    /// Asking by HTTP.
+    /// The settings for an HTTP authorization service.
     #[derive(Eq, Default)]
     pub struct HttpAuth {
-        /// What to put before the request's path.
+        /// A prefix for the request's path.
         pub path: Option<UrlPath>,
-        /// Further request headers that are sent along.
+        /// Additional request headers to include in the check request.
         pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).set()],
-        /// Headers of the answer that go on to the backend; none listed: all.
+        /// The response headers to forward to the backend. If empty, all are forwarded.
         pub allowed_response_headers as "allowedResponseHeaders": Vec<Arc<str>>
             [.max_items(64).set()],
     }
 }
 
 object! {
-    /// How much of a request's body is sent along.
+    /// How much of the request body is included in the check request.
     #[derive(Eq, Default)]
     pub struct ForwardBody {
-        /// In bytes; absent or 0: nothing.
+        /// The maximum size in bytes. If absent or 0, no body is sent.
         pub max_size as "maxSize": Option<u32> [.min(0)],
     }
 }

@@ -1,4 +1,4 @@
-//! [`FieldPath`]: where in an object something is.
+//! [`FieldPath`]: the path of a field within an object.
 
 use std::{fmt, sync::Arc};
 
@@ -27,31 +27,31 @@ impl FieldPath {
         Self::ROOT.field(field)
     }
 
-    /// This path, then a field.
+    /// Appends a field.
     #[must_use]
     pub fn field(&self, name: &str) -> Self {
         self.then(Step::Field(Arc::from(name)))
     }
 
-    /// This path, then fields separated by dots, such as `tls.certificateRefs`.
+    /// Appends several dot-separated fields, such as `tls.certificateRefs`.
     #[must_use]
     pub fn fields(&self, names: &str) -> Self {
         names.split('.').fold(self.clone(), |path, name| path.field(name))
     }
 
-    /// This path, then a position in a list.
+    /// Appends a list index.
     #[must_use]
     pub fn index(&self, index: usize) -> Self {
         self.then(Step::Index(index))
     }
 
-    /// This path, then a key of a map.
+    /// Appends a map key.
     #[must_use]
     pub fn key(&self, key: &str) -> Self {
         self.then(Step::Key(Arc::from(key)))
     }
 
-    /// This path, then a step.
+    /// Appends a step.
     #[must_use]
     pub fn then(&self, step: Step) -> Self {
         let mut steps = self.0.clone();

@@ -27,7 +27,7 @@ resource! {
 }
 
 object! {
-    /// What a Gateway shall be.
+    /// The spec of a Gateway.
     #[derive(Eq)]
     pub struct GatewaySpec {
         /// The GatewayClass.
@@ -39,17 +39,17 @@ object! {
             .rules(listeners::GATEWAY_LISTENERS)
             .item_rules(&[&listeners::FILTERS_NEED_HTTP])
         ] = Required,
-        /// Addresses it asks for.
+        /// The requested addresses.
         pub addresses: Vec<GatewayAddress> [
             .max_items(16).addresses().rules(gateways::ADDRESSES)
         ],
-        /// What applies to the infrastructure made for it.
+        /// Settings for the infrastructure that is created for it.
         pub infrastructure: Option<Infrastructure>,
-        /// From where ListenerSets may attach.
+        /// Which namespaces' ListenerSets may attach.
         pub allowed_listeners as "allowedListeners": Option<AllowedListeners>,
-        /// TLS towards clients and backends.
+        /// Frontend and backend TLS settings.
         pub tls: Option<GatewayTls>,
-        /// Whether routes without parent attach.
+        /// Whether it is a default Gateway, which routes attach to without naming it.
         pub default_scope as "defaultScope": Option<DefaultScope>,
     }
 }
@@ -65,14 +65,14 @@ open_enum! {
 }
 
 object! {
-    /// An address that a Gateway asks for; without value, one of the type.
+    /// A requested address. Without a value, any address of the type.
     #[derive(Eq)]
     pub struct GatewayAddress {
-        /// Of which type.
+        /// The address type.
         pub address_type as "type": AddressType = json!("IPAddress"),
         /// The address.
         pub value: Option<Arc<str>> [.max_length(253)],
-        /// From where it can be reached.
+        /// Its routability: from where it is reachable.
         pub routability: Option<Arc<str>> [.max_length(253).rules(&[&gateways::ROUTABILITY])],
     }
     rules &[&gateways::SPEC_HOSTNAME]
@@ -82,30 +82,30 @@ object! {
 pub const CLUSTER_ROUTABILITY: &str = "Cluster";
 
 impl GatewayAddress {
-    /// Whether an address of the cluster's ServiceCIDR is asked for.
+    /// Whether it requests a cluster IP.
     pub fn is_in_cluster(&self) -> bool {
         self.routability.as_deref() == Some(CLUSTER_ROUTABILITY)
     }
 
-    /// The address that it names, if it names one.
+    /// Its value as an IP address, if it is one.
     pub fn ip(&self) -> Option<IpAddr> {
         self.value.as_deref()?.parse().ok()
     }
 
-    /// Whether it leaves open which address of its type it gets.
-    pub fn is_open(&self) -> bool {
+    /// Whether it has no value, so that any address of its type will do.
+    pub fn is_unspecified(&self) -> bool {
         self.value.as_deref().unwrap_or_default().is_empty()
     }
 }
 
 open_enum! {
-    /// A type of addresses.
+    /// An address type.
     pub enum AddressType limits TextLimits::NONE.min_length(1).max_length(253).pattern(&ADDRESS_TYPE); {
         /// An IPv4 or IPv6 address.
         IpAddress = "IPAddress",
         /// A host name.
         Hostname = "Hostname",
-        /// A name that the implementation gives meaning to.
+        /// An implementation-specific name.
         NamedAddress = "NamedAddress",
     }
 }
@@ -116,24 +116,24 @@ text! {
 }
 
 object! {
-    /// What applies to the infrastructure made for a Gateway.
+    /// Settings for the infrastructure that is created for a Gateway.
     #[derive(Eq)]
     pub struct Infrastructure {
-        /// Labels for what is created.
+        /// Labels for the generated objects.
         pub labels: BTreeMap<Arc<str>, LabelValue> [
             .max_properties(8).rules(gateways::LABEL_KEYS)
         ],
-        /// Annotations for what is created.
+        /// Annotations for the generated objects.
         pub annotations: BTreeMap<Arc<str>, Arc<str>> [
             .max_properties(16).max_length(4096).rules(gateways::LABEL_KEYS)
         ],
-        /// Parameters of the implementation.
+        /// Implementation-specific parameters.
         pub parameters_ref as "parametersRef": Option<LocalObjectRef>,
     }
 }
 
 object! {
-    /// From where ListenerSets may attach.
+    /// Which ListenerSets may attach.
     #[derive(Eq)]
     pub struct AllowedListeners {
         /// From which namespaces; none by default.
@@ -145,7 +145,7 @@ object! {
     /// Namespaces from which ListenerSets may attach.
     #[derive(Eq)]
     pub struct ListenerNamespaces {
-        /// Which.
+        /// How the namespaces are chosen.
         pub from: FromNamespaces = json!("None"),
         /// The labels of the namespaces, for `Selector`.
         pub selector: Option<LabelSelector>,
@@ -153,32 +153,32 @@ object! {
 }
 
 object! {
-    /// TLS of a Gateway as a whole.
+    /// The Gateway-wide TLS settings.
     #[derive(Eq)]
     pub struct GatewayTls {
-        /// Towards backends.
+        /// TLS to backends.
         pub backend: Option<GatewayBackendTls>,
-        /// Towards clients.
+        /// TLS from clients.
         pub frontend: Option<FrontendTls>,
     }
 }
 
 object! {
-    /// TLS towards backends.
+    /// TLS to backends.
     #[derive(Eq)]
     pub struct GatewayBackendTls {
-        /// The certificate that the Gateway shows to backends.
+        /// The client certificate that the Gateway presents to backends.
         pub client_certificate_ref as "clientCertificateRef": Option<SecretObjectRef>,
     }
 }
 
 object! {
-    /// TLS towards clients, of all listeners that terminate TLS.
+    /// The frontend TLS settings of all listeners that terminate TLS.
     #[derive(Eq)]
     pub struct FrontendTls {
-        /// On all ports not in `per_port`.
+        /// The settings for ports that are not in `per_port`.
         pub default: PortTls,
-        /// On single ports.
+        /// Per-port overrides.
         pub per_port as "perPort": Vec<FrontendPortTls> [
             .max_items(64).unique_by(&["port"]).rules(&[&gateways::ONE_ENTRY_PER_PORT])
         ],
@@ -186,55 +186,55 @@ object! {
 }
 
 object! {
-    /// TLS towards clients on one port.
+    /// The frontend TLS settings of one port.
     #[derive(Eq)]
     pub struct FrontendPortTls {
         /// The port.
         pub port: PortNumber,
-        /// What applies there.
+        /// Its settings.
         pub tls: PortTls,
     }
 }
 
 object! {
-    /// What applies to TLS towards clients.
+    /// Frontend TLS settings.
     #[derive(Eq)]
     pub struct PortTls {
-        /// How clients' certificates are checked; absent: not.
+        /// Client certificate validation (mTLS). Disabled if absent.
         pub validation: Option<ClientValidation>,
     }
 }
 
 object! {
-    /// How clients' certificates are checked.
+    /// Client certificate validation (mTLS).
     #[derive(Eq)]
     pub struct ClientValidation {
-        /// Whom they must come from.
+        /// The CA certificates to verify clients with.
         pub ca_certificate_refs as "caCertificateRefs": Vec<ObjectRef> [
             .items(1, 16).rules(&[&references::TRUST_BUNDLES])
         ] = Required,
-        /// What happens without a valid one.
+        /// What happens to a client without a valid certificate.
         pub mode: ClientValidationMode = json!("AllowValidOnly"),
     }
 }
 
 open_enum! {
-    /// What happens to clients without valid certificate.
+    /// What happens to a client without a valid certificate.
     pub enum ClientValidationMode {
-        /// They are refused.
+        /// It is rejected.
         AllowValidOnly = "AllowValidOnly",
-        /// They are served, and the backend decides.
+        /// It is served, and the backend decides.
         AllowInsecureFallback = "AllowInsecureFallback",
     }
 }
 
 object! {
-    /// How a Gateway is.
+    /// The status of a Gateway.
     #[derive(Eq, Default)]
     pub struct GatewayStatus {
-        /// Addresses it can be reached at.
+        /// Its addresses.
         pub addresses: Vec<GatewayStatusAddress> [.max_items(16).addresses()],
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])
@@ -251,11 +251,11 @@ object! {
     /// An address at which a Gateway can be reached.
     #[derive(Eq)]
     pub struct GatewayStatusAddress {
-        /// Of which type.
+        /// The address type.
         pub address_type as "type": AddressType = json!("IPAddress"),
         /// The address.
         pub value: Arc<str> [.lengths(1, 253)],
-        /// From where it can be reached.
+        /// Its routability: from where it is reachable.
         pub routability: Option<Arc<str>> [.max_length(253).rules(&[&gateways::ROUTABILITY])],
     }
     rules &[&gateways::STATUS_HOSTNAME]

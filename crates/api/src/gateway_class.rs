@@ -20,27 +20,27 @@ resource! {
 }
 
 object! {
-    /// What a GatewayClass says.
+    /// The spec of a GatewayClass.
     #[derive(Eq)]
     pub struct GatewayClassSpec {
         /// The controller.
         pub controller_name as "controllerName": ControllerName,
-        /// Parameters of the implementation. A namespace only if their kind has one.
+        /// Implementation-specific parameters. The reference has a namespace only if their kind is namespaced.
         pub parameters_ref as "parametersRef": Option<ObjectRef>,
-        /// For people.
+        /// A human-readable description.
         pub description: Option<Arc<str>> [.max_length(64)],
     }
 }
 
 object! {
-    /// How a GatewayClass is.
+    /// The status of a GatewayClass.
     #[derive(Eq, Default)]
     pub struct GatewayClassStatus {
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS).unique_by(&["type"])
         ] = pending(&["Accepted"]),
-        /// What the implementation can, in ascending order.
+        /// The supported features, in ascending order.
         pub supported_features as "supportedFeatures": Vec<SupportedFeature> [
             .max_items(64).unique_by(&["name"])
         ],
@@ -48,7 +48,7 @@ object! {
 }
 
 object! {
-    /// One thing that an implementation can.
+    /// A feature that an implementation supports.
     #[derive(Eq, PartialOrd, Ord)]
     pub struct SupportedFeature {
         /// The feature's name in the conformance suite.

@@ -23,7 +23,7 @@ use crate::{
 };
 
 resource! {
-    /// Which gRPC calls go where.
+    /// Routes gRPC calls.
     pub struct GrpcRoute: GrpcRoute {
         spec: GrpcRouteSpec,
         status: RouteStatus,
@@ -31,7 +31,7 @@ resource! {
 }
 
 object! {
-    /// Which gRPC calls go where.
+    /// The spec of a GRPCRoute.
     #[derive(Eq)]
     pub struct GrpcRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
@@ -40,7 +40,7 @@ object! {
         ],
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// The hosts it serves; none listed: those of the listener.
+        /// The hosts it serves. If empty, those of the listener.
         pub hostnames: Vec<Hostname> [.max_items(MAX_HOSTNAMES)],
         /// Its rules.
         pub rules: Vec<GrpcRouteRule> [
@@ -50,51 +50,51 @@ object! {
 }
 
 object! {
-    /// Calls, and what becomes of them.
+    /// A rule: matches, filters and backends.
     #[derive(Eq)]
     pub struct GrpcRouteRule {
         /// Its name, unique within the route.
         pub name: Option<SectionName>,
-        /// The calls, one match of which suffices; none listed: all.
+        /// A call must satisfy any one of these. If empty, every call matches.
         pub matches: Vec<GrpcRouteMatch> [.max_items(MAX_MATCHES)],
         /// Filters, in order.
         pub filters: Vec<GrpcFilter> [
             .max_items(MAX_FILTERS).rules(filters::GRPC_FILTERS)
         ],
-        /// Where calls go.
+        /// The backends.
         pub backend_refs as "backendRefs": Vec<GrpcBackendRef> [.max_items(MAX_BACKENDS)],
-        /// Whether calls of one session go to one endpoint.
+        /// Session persistence.
         pub session_persistence as "sessionPersistence": Option<Box<SessionPersistence>>,
     }
 }
 
 object! {
-    /// What a call must have; all of it.
+    /// Conditions that a call must all satisfy.
     #[derive(Eq)]
     pub struct GrpcRouteMatch {
-        /// Service and method; absent: any.
+        /// The service and method; any if absent.
         pub method: Option<GrpcMethodMatch>,
-        /// Headers. Of several for one name, only the first counts.
+        /// Header matches. Of several with the same name, only the first counts.
         pub headers: Vec<GrpcHeaderMatch> [.max_items(16).unique_by(&["name"])],
     }
 }
 
 object! {
-    /// Which service and method a call must name; at least one of them is there.
+    /// Matches a call's service and method. At least one of them is set.
     #[derive(Eq, Hash)]
     pub struct GrpcMethodMatch {
         /// How they are compared.
         pub match_type as "type": ValueMatchType = json!("Exact"),
-        /// The service; absent: any.
+        /// The service; any if absent.
         pub service: Option<Arc<str>> [.max_length(1024)],
-        /// The method; absent: any.
+        /// The method; any if absent.
         pub method: Option<Arc<str>> [.max_length(1024)],
     }
     rules grpc::GRPC_METHOD_MATCH
 }
 
 text! {
-    /// The value of a header of gRPC calls.
+    /// The value of a gRPC header.
     pub struct GrpcHeaderValue { min_length: 1, max_length: 4096 }
 }
 
@@ -119,11 +119,11 @@ object! {
         pub filter_type as "type": GrpcFilterType,
         /// Changes the call's headers.
         pub request_header_modifier as "requestHeaderModifier": Option<HeaderModifier>,
-        /// Changes the answer's headers.
+        /// Changes the response's headers.
         pub response_header_modifier as "responseHeaderModifier": Option<HeaderModifier>,
         /// Sends a copy of the call elsewhere.
         pub request_mirror as "requestMirror": Option<RequestMirror>,
-        /// A filter of the implementation.
+        /// An implementation-specific filter.
         pub extension_ref as "extensionRef": Option<LocalObjectRef>,
     }
     rules filters::GRPC_FILTER
@@ -144,7 +144,7 @@ open_enum! {
 }
 
 object! {
-    /// A backend, its share, and filters for what it gets.
+    /// A weighted backend with its own filters.
     #[derive(Eq)]
     pub struct GrpcBackendRef {
         /// The group of the backend; the core group by default.
@@ -157,7 +157,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its share, relative to the sum of weights in its rule; 0 to 1,000,000, by default 1.
+        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for calls to this backend alone.
         pub filters: Vec<GrpcFilter> [

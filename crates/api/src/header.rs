@@ -6,14 +6,14 @@ use crate::{
 };
 
 text! {
-    /// The name of an HTTP header, query parameter or cookie: an RFC 9110 token. Case is kept as
-    /// written; headers compare without it.
+    /// The name of an HTTP header, query parameter or cookie: an RFC 9110 token. Case is preserved, and header
+    /// names are compared case-insensitively.
     pub struct HeaderName { min_length: 1, max_length: 256, pattern: &HEADER_NAME }
 }
 
 text! {
-    /// The value of an HTTP header: visible ASCII with single blanks between. The CRDs of v1.4 and of the standard
-    /// channel have no such pattern, so any value that HTTP can carry is read.
+    /// The value of an HTTP header: visible ASCII separated by single spaces or tabs. The CRDs of v1.4 and of the
+    /// standard channel have no such pattern, so any value that HTTP can carry is accepted.
     pub struct HeaderValue {
         min_length: 1, max_length: 4096, pattern: &HEADER_VALUE, relaxed_pattern: &FIELD_VALUE,
     }

@@ -8,13 +8,12 @@ use crate::{
 };
 
 text! {
-    /// A host name in lower case, perhaps with `*.` in front, which then stands for any number of
-    /// labels. Never with a trailing dot.
+    /// A lowercase hostname without a trailing dot. An optional `*.` prefix matches any number of labels.
     pub struct Hostname { min_length: 1, max_length: 253, pattern: &HOSTNAME }
 }
 
 text! {
-    /// A host name without wildcard.
+    /// A hostname without a wildcard.
     pub struct PreciseHostname { min_length: 1, max_length: 253, pattern: &DNS_SUBDOMAIN }
 }
 
@@ -54,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_passes_the_pattern_and_is_told_apart() {
+    fn an_ip_address_matches_the_pattern_and_is_detected() {
         assert!(Hostname::new("192.0.2.1").is_ok_and(|host| host.is_ip_address()));
         assert!(Hostname::new("192.0.2.com").is_ok_and(|host| !host.is_ip_address()));
     }

@@ -27,15 +27,15 @@ object! {
         pub response_header_modifier as "responseHeaderModifier": Option<HeaderModifier>,
         /// Sends a copy of the request elsewhere.
         pub request_mirror as "requestMirror": Option<RequestMirror>,
-        /// Answers with a redirect.
+        /// Responds with a redirect.
         pub request_redirect as "requestRedirect": Option<RequestRedirect>,
         /// Changes host and path of the request.
         pub url_rewrite as "urlRewrite": Option<UrlRewrite>,
-        /// Lets browsers use the route from other origins.
+        /// Cross-origin resource sharing.
         pub cors: Option<Cors>,
-        /// Asks a service whether the request may pass.
+        /// External authorization.
         pub external_auth as "externalAuth": Option<ExternalAuth>,
-        /// A filter of the implementation.
+        /// An implementation-specific filter.
         pub extension_ref as "extensionRef": Option<LocalObjectRef>,
     }
     rules filters::HTTP_FILTER
@@ -64,14 +64,14 @@ open_enum! {
 }
 
 object! {
-    /// Changes to headers: `remove` takes away, `set` overwrites, `add` appends.
+    /// Header changes: `remove` deletes, `set` overwrites and `add` appends.
     #[derive(Eq, Default)]
     pub struct HeaderModifier {
         /// Headers to overwrite.
         pub set: Vec<HttpHeader> [.max_items(16).unique_by(&["name"])],
         /// Headers to append.
         pub add: Vec<HttpHeader> [.max_items(16).unique_by(&["name"])],
-        /// Headers to take away. The CRD does not restrict the names.
+        /// Headers to remove. The CRD does not restrict the names.
         pub remove: Vec<Arc<str>> [.max_items(16).set()],
     }
 }
@@ -88,14 +88,14 @@ object! {
 }
 
 object! {
-    /// Sends copies of requests elsewhere and drops the answers.
+    /// Sends copies of requests to another backend and discards its responses.
     #[derive(Eq)]
     pub struct RequestMirror {
-        /// Where to.
+        /// The mirror backend.
         pub backend_ref as "backendRef": BackendObjectRef,
-        /// How many of a hundred requests; all if neither this nor `fraction` is there.
+        /// The percentage of requests to mirror. All are mirrored if neither this nor `fraction` is set.
         pub percent: Option<u32> [.range(0, 100)],
-        /// Which fraction of requests.
+        /// The fraction of requests to mirror.
         pub fraction: Option<Fraction>,
     }
     rules &[&filters::PERCENT_OR_FRACTION]
@@ -114,7 +114,7 @@ object! {
 }
 
 object! {
-    /// A redirect; what is absent stays as in the request.
+    /// A redirect. Absent parts are taken from the request.
     #[derive(Eq)]
     pub struct RequestRedirect {
         /// The scheme to redirect to.
@@ -133,7 +133,7 @@ object! {
 open_enum! {
     /// A scheme.
     pub enum Scheme {
-        /// HTTP in clear.
+        /// Plaintext HTTP.
         Http = "http",
         /// HTTP over TLS.
         Https = "https",
@@ -148,7 +148,7 @@ object! {
         pub modifier_type as "type": PathModifierType,
         /// The new path.
         pub replace_full_path as "replaceFullPath": Option<Arc<str>> [.max_length(1024)],
-        /// What takes the place of the matched prefix.
+        /// The replacement for the matched prefix.
         pub replace_prefix_match as "replacePrefixMatch": Option<Arc<str>> [.max_length(1024)],
     }
     rules filters::PATH_MODIFIER

@@ -23,7 +23,7 @@ use crate::{
 };
 
 resource! {
-    /// Which HTTP requests go where.
+    /// Routes HTTP requests.
     pub struct HttpRoute: HttpRoute {
         spec: HttpRouteSpec,
         status: RouteStatus,
@@ -31,7 +31,7 @@ resource! {
 }
 
 object! {
-    /// Which HTTP requests go where.
+    /// The spec of an HTTPRoute.
     #[derive(Eq)]
     pub struct HttpRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
@@ -40,7 +40,7 @@ object! {
         ],
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
-        /// The hosts it serves; none listed: those of the listener.
+        /// The hosts it serves. If empty, those of the listener.
         pub hostnames: Vec<Hostname> [.max_items(MAX_HOSTNAMES)],
         /// Its rules; by default one that matches every request.
         pub rules: Vec<HttpRouteRule> [
@@ -52,12 +52,12 @@ object! {
 }
 
 object! {
-    /// Requests, and what becomes of them.
+    /// A rule: matches, filters and backends.
     #[derive(Eq)]
     pub struct HttpRouteRule {
         /// Its name, unique within the route.
         pub name: Option<SectionName>,
-        /// The requests, one match of which suffices; by default all.
+        /// A request must satisfy any one of these. By default, every request matches.
         pub matches: Vec<HttpRouteMatch> [
             .max_items(MAX_MATCHES)
 
@@ -66,27 +66,27 @@ object! {
         pub filters: Vec<HttpFilter> [
             .max_items(MAX_FILTERS).rules(filters::HTTP_FILTERS)
         ],
-        /// Where requests go.
+        /// The backends.
         pub backend_refs as "backendRefs": Vec<HttpBackendRef> [.max_items(MAX_BACKENDS)],
-        /// How long things may take.
+        /// Timeouts.
         pub timeouts: Option<Box<HttpRouteTimeouts>>,
-        /// What is tried again.
+        /// The retry policy.
         pub retry: Option<Box<HttpRouteRetry>>,
-        /// Whether requests of one session go to one endpoint.
+        /// Session persistence.
         pub session_persistence as "sessionPersistence": Option<Box<SessionPersistence>>,
     }
     rules filters::HTTP_RULE
 }
 
 object! {
-    /// What a request must have; all of it.
+    /// Conditions that a request must all satisfy.
     #[derive(Eq)]
     pub struct HttpRouteMatch {
         /// The path; by default any.
         pub path: HttpPathMatch = json!({"type": "PathPrefix", "value": "/"}),
-        /// Headers. Of several for one name, only the first counts.
+        /// Header matches. Of several with the same name, only the first counts.
         pub headers: Vec<HttpHeaderMatch> [.max_items(16).unique_by(&["name"])],
-        /// Query parameters. Of several for one name, only the first counts.
+        /// Query parameter matches. Of several with the same name, only the first counts.
         pub query_params as "queryParams": Vec<HttpQueryParamMatch>
             [.max_items(16).unique_by(&["name"])],
         /// The method.
@@ -95,7 +95,7 @@ object! {
 }
 
 object! {
-    /// How the path of a request must be.
+    /// A path match.
     #[derive(Eq, Hash)]
     pub struct HttpPathMatch {
         /// How `value` is compared.
@@ -109,7 +109,7 @@ object! {
 open_enum! {
     /// How paths are compared.
     pub enum PathMatchType {
-        /// The whole path, by character.
+        /// The whole path, exactly.
         Exact = "Exact",
         /// Leading path elements, separated by `/`.
         PathPrefix = "PathPrefix",
@@ -152,7 +152,7 @@ object! {
     pub struct HttpQueryParamMatch {
         /// How `value` is compared.
         pub match_type as "type": ValueMatchType = json!("Exact"),
-        /// The parameter; its case counts.
+        /// The parameter's name, which is case-sensitive.
         pub name: HeaderName,
         /// What its value is compared with.
         pub value: QueryParamValue,
@@ -184,7 +184,7 @@ open_enum! {
 }
 
 object! {
-    /// A backend, its share, and filters for what it gets.
+    /// A weighted backend with its own filters.
     #[derive(Eq)]
     pub struct HttpBackendRef {
         /// The group of the backend; the core group by default.
@@ -197,7 +197,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its share, relative to the sum of weights in its rule; 0 to 1,000,000, by default 1.
+        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Filters for requests to this backend alone.
         pub filters: Vec<HttpFilter> [
@@ -221,7 +221,7 @@ impl From<&HttpBackendRef> for BackendRef {
 }
 
 object! {
-    /// How long things may take; zero is no limit. Source: GEP-1742.
+    /// A rule's timeouts. Zero disables a timeout. Source: GEP-1742.
     #[derive(Eq)]
     pub struct HttpRouteTimeouts {
         /// The whole request as the client sees it, all attempts included.
@@ -233,14 +233,14 @@ object! {
 }
 
 object! {
-    /// What is tried again. Source: GEP-1731.
+    /// A rule's retry policy. Source: GEP-1731.
     #[derive(Eq)]
     pub struct HttpRouteRetry {
-        /// Statuses of backends that are tried again, 400 to 599.
+        /// The backend response statuses that are retried, 400 to 599.
         pub codes: Vec<i64> [.set().range(400, 599)],
-        /// How often, at most; by default once.
+        /// The maximum number of retries; 1 by default.
         pub attempts: i64 [.min(0)] = json!(1),
-        /// The least time before the first repetition.
+        /// The minimum delay before the first retry.
         pub backoff: Option<Duration>,
     }
 }

@@ -40,7 +40,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// The versions that read into our type, the preferred one first.
+            /// The versions that decode into our type, the preferred one first.
             pub const fn versions(self) -> &'static [&'static str] {
                 match self {
                     $(Self::$kind => &[$($version),+],)+
@@ -78,21 +78,21 @@ kinds! {
     UdpRoute ("UDPRoute") = GATEWAY_API, "udproutes", namespaced, ["v1", "v1alpha2"];
     /// Permission to refer from one namespace into another.
     ReferenceGrant ("ReferenceGrant") = GATEWAY_API, "referencegrants", namespaced, ["v1", "v1beta1"];
-    /// How to speak TLS to a backend.
+    /// TLS settings for a backend.
     BackendTlsPolicy ("BackendTLSPolicy") = GATEWAY_API, "backendtlspolicies", namespaced, ["v1", "v1alpha3"];
-    /// Endpoints outside the cluster, by Envoy Gateway's type.
+    /// Envoy Gateway's endpoints outside the cluster.
     Backend ("Backend") = ENVOY_GATEWAY, "backends", namespaced, ["v1alpha1"];
-    /// How proxies are set up, by Envoy Gateway's type.
+    /// Envoy Gateway's proxy settings.
     EnvoyProxy ("EnvoyProxy") = ENVOY_GATEWAY, "envoyproxies", namespaced, ["v1alpha1"];
-    /// Authentication and authorization, by Envoy Gateway's type.
+    /// Envoy Gateway's authentication and authorization policy.
     SecurityPolicy ("SecurityPolicy") = ENVOY_GATEWAY, "securitypolicies", namespaced, ["v1alpha1"];
-    /// Settings for client connections, by Envoy Gateway's type.
+    /// Envoy Gateway's policy for client connections.
     ClientTrafficPolicy ("ClientTrafficPolicy") = ENVOY_GATEWAY, "clienttrafficpolicies", namespaced, ["v1alpha1"];
-    /// Settings for requests to backends, by Envoy Gateway's type.
+    /// Envoy Gateway's policy for requests to backends.
     BackendTrafficPolicy ("BackendTrafficPolicy") = ENVOY_GATEWAY, "backendtrafficpolicies", namespaced, ["v1alpha1"];
-    /// Extensions that process requests, by Envoy Gateway's type.
+    /// Envoy Gateway's policy for request-processing extensions.
     EnvoyExtensionPolicy ("EnvoyExtensionPolicy") = ENVOY_GATEWAY, "envoyextensionpolicies", namespaced, ["v1alpha1"];
-    /// Patches to Envoy's configuration, by Envoy Gateway's type.
+    /// Envoy Gateway's patches to Envoy's configuration.
     EnvoyPatchPolicy ("EnvoyPatchPolicy") = ENVOY_GATEWAY, "envoypatchpolicies", namespaced, ["v1alpha1"];
     /// A Kubernetes Service.
     Service ("Service") = "", "services", namespaced, ["v1"];

@@ -12,7 +12,7 @@ use crate::{
 };
 
 resource! {
-    /// Where TCP connections go.
+    /// Routes TCP connections.
     pub struct TcpRoute: TcpRoute {
         spec: L4RouteSpec,
         status: RouteStatus,
@@ -20,7 +20,7 @@ resource! {
 }
 
 resource! {
-    /// Where UDP sessions go.
+    /// Routes UDP sessions.
     pub struct UdpRoute: UdpRoute {
         spec: L4RouteSpec,
         status: RouteStatus,
@@ -28,7 +28,7 @@ resource! {
 }
 
 object! {
-    /// Where connections or sessions go.
+    /// The spec of a TCPRoute or UDPRoute.
     #[derive(Eq)]
     pub struct L4RouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.
@@ -43,12 +43,12 @@ object! {
 }
 
 object! {
-    /// Backends for whatever comes.
+    /// A rule, which sends all traffic to its backends.
     #[derive(Eq)]
     pub struct L4RouteRule {
         /// Its name, unique within the route.
         pub name: Option<SectionName>,
-        /// Where it goes.
+        /// The backends.
         pub backend_refs as "backendRefs": Vec<BackendRef> [.items(1, MAX_BACKENDS)] = Required,
     }
 }

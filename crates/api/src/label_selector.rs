@@ -1,4 +1,4 @@
-//! [`LabelSelector`]: choosing objects by label.
+//! [`LabelSelector`]: selects objects by label.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,7 +7,7 @@ use thiserror::Error;
 use crate::schema::{object, open_enum};
 
 object! {
-    /// Chooses objects by their labels; all requirements must hold, and none chooses all.
+    /// Selects objects by their labels. All requirements must hold, and an empty selector matches everything.
     ///
     /// Source: `io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector`.
     #[derive(Eq, Hash, Default)]
@@ -25,7 +25,7 @@ object! {
     pub struct LabelRequirement {
         /// The label.
         pub key: Arc<str>,
-        /// How `values` count.
+        /// How `values` are compared.
         pub operator: LabelOperator,
         /// Values for `In` and `NotIn`; none for the others.
         pub values: Vec<Arc<str>>,
@@ -33,7 +33,7 @@ object! {
 }
 
 open_enum! {
-    /// How a requirement compares. The CRD admits any string.
+    /// A requirement's operator. The CRD accepts any string.
     pub enum LabelOperator limits crate::text::TextLimits::NONE; {
         /// The label has one of the values.
         In = "In",
@@ -46,7 +46,7 @@ open_enum! {
     }
 }
 
-/// A selector that the CRD admits and that means nothing.
+/// A selector that the CRD accepts but that is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum InvalidSelector {
     /// An operator that does not exist.
@@ -61,10 +61,10 @@ pub enum InvalidSelector {
 }
 
 impl LabelSelector {
-    /// Whether it chooses an object with these labels.
+    /// Whether it selects an object with these labels.
     ///
     /// # Errors
-    /// If a requirement means nothing, whatever the labels are.
+    /// If a requirement is invalid, whatever the labels are.
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> Result<bool, InvalidSelector> {
         let mut all = self
             .match_labels
@@ -76,10 +76,10 @@ impl LabelSelector {
         Ok(all)
     }
 
-    /// Whether every requirement means something.
+    /// Checks that every requirement is valid.
     ///
     /// # Errors
-    /// The first that does not.
+    /// The first invalid one.
     pub fn validate(&self) -> Result<(), InvalidSelector> {
         self.matches(&BTreeMap::new()).map(|_| ())
     }
@@ -111,7 +111,7 @@ mod tests {
 
     use super::*;
 
-    fn chooses(selector: serde_json::Value, labels: &[(&str, &str)]) -> Option<bool> {
+    fn selects(selector: serde_json::Value, labels: &[(&str, &str)]) -> Option<bool> {
         let selector: LabelSelector = serde_json::from_value(selector).ok()?;
         let labels = labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned()));
         selector.matches(&labels.collect()).ok()
@@ -123,19 +123,19 @@ mod tests {
             "matchLabels": {"team": "a"},
             "matchExpressions": [{"key": "env", "operator": "In", "values": ["dev", "test"]}]
         });
-        assert_eq!(chooses(selector.clone(), &[("team", "a"), ("env", "dev")]), Some(true));
-        assert_eq!(chooses(selector.clone(), &[("team", "b"), ("env", "dev")]), Some(false));
-        assert_eq!(chooses(selector, &[("team", "a")]), Some(false));
-        assert_eq!(chooses(json!({}), &[]), Some(true));
+        assert_eq!(selects(selector.clone(), &[("team", "a"), ("env", "dev")]), Some(true));
+        assert_eq!(selects(selector.clone(), &[("team", "b"), ("env", "dev")]), Some(false));
+        assert_eq!(selects(selector, &[("team", "a")]), Some(false));
+        assert_eq!(selects(json!({}), &[]), Some(true));
     }
 
     #[test]
     fn not_in_holds_where_the_label_is_absent() {
         let selector =
             |operator| json!({"matchExpressions": [{"key": "k", "operator": operator, "values": ["v"]}]});
-        assert_eq!(chooses(selector("NotIn"), &[]), Some(true));
-        assert_eq!(chooses(selector("NotIn"), &[("k", "v")]), Some(false));
-        assert_eq!(chooses(selector("Within"), &[]), None);
-        assert_eq!(chooses(selector("Exists"), &[]), None);
+        assert_eq!(selects(selector("NotIn"), &[]), Some(true));
+        assert_eq!(selects(selector("NotIn"), &[("k", "v")]), Some(false));
+        assert_eq!(selects(selector("Within"), &[]), None);
+        assert_eq!(selects(selector("Exists"), &[]), None);
     }
 }

@@ -1,13 +1,11 @@
-//! Resource types and admission: what users write, and what an API server would say about it.
+//! Resource types and admission: what users write, and whether an API server would accept it.
 //!
-//! Pure: no I/O. One Rust type per kind, read from every served version of the kind; enumerations
-//! are open, lists default to empty, and what has a form of its own (host names, ports, durations)
-//! has a type of its own.
+//! No I/O. Each kind has one Rust type, decoded from every served version. Enumerations are open, lists default to
+//! empty, and values with a format (hostnames, ports, durations) have their own types.
 //!
-//! Read in this order: [`kind`] and [`names`] (what there is and how it is named), [`gateway`],
-//! [`listener`] and [`http_route`] (the types that matter most), [`object`] (one of any kind),
-//! [`diagnostic`] (how findings are said), [`admission`] (from JSON to an object, with every
-//! finding an API server with the upstream CRDs would have).
+//! Read in this order: [`kind`] and [`names`] (kinds and keys), [`gateway`], [`listener`] and [`http_route`] (the
+//! main types), [`object`] (an object of any kind), [`diagnostic`] (how problems are reported), [`admission`] (from
+//! JSON to an object, with every error that an API server with the upstream CRDs would report).
 #![forbid(unsafe_code)]
 
 pub mod admission;
@@ -17,6 +15,7 @@ mod cel;
 pub mod cluster_settings;
 pub mod core_shapes;
 pub mod cors;
+mod deprecated;
 pub mod diagnostic;
 pub mod duration;
 pub mod envoy_proxy;
@@ -29,6 +28,7 @@ pub mod header;
 pub mod hostname;
 pub mod http_filter;
 pub mod http_route;
+pub mod intern;
 pub mod kind;
 pub mod l4_route;
 pub mod label_selector;
@@ -41,7 +41,6 @@ mod patterns;
 pub mod policy;
 pub mod port;
 pub mod quantity;
-pub mod recent;
 pub mod reference_grant;
 pub mod references;
 mod resource;
@@ -53,9 +52,10 @@ pub mod spelling;
 pub mod status;
 mod text;
 pub mod tls_route;
-pub mod unread;
+pub mod unsupported;
 
 pub use admission::{Admitted, admit, admit_stored};
+pub use deprecated::{recent, unread};
 pub use diagnostic::{Diagnostic, Position, Rule, Severity};
 pub use field_path::FieldPath;
 pub use kind::Kind;

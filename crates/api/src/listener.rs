@@ -1,4 +1,4 @@
-//! What Gateways and ListenerSets say about their listeners alike.
+//! The listener types that Gateways and ListenerSets share.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,7 +18,7 @@ use crate::{
     text::TextLimits,
 };
 
-/// Listeners per Gateway or ListenerSet, at most.
+/// The maximum number of listeners per Gateway or ListenerSet.
 pub const MAX_LISTENERS: usize = 64;
 
 object! {
@@ -30,13 +30,13 @@ object! {
     pub struct Listener {
         /// Its name, unique within the object.
         pub name: SectionName,
-        /// The hosts it serves; absent: all.
+        /// The hosts it serves; all if absent.
         pub hostname: Option<Hostname>,
         /// The port it accepts connections on.
         pub port: PortNumber,
-        /// What it speaks.
+        /// Its protocol.
         pub protocol: Protocol,
-        /// TLS, where the protocol has it.
+        /// Its TLS settings, if the protocol uses TLS.
         pub tls: Option<ListenerTls>,
         /// Which routes may attach; by default those of its own namespace.
         pub allowed_routes as "allowedRoutes": AllowedRoutes = json!({"namespaces": {"from": "Same"}}),
@@ -46,9 +46,9 @@ object! {
 }
 
 open_enum! {
-    /// What a listener speaks.
+    /// A listener's protocol.
     pub enum Protocol limits TextLimits::NONE.min_length(1).max_length(255).pattern(&PROTOCOL); {
-        /// HTTP in clear.
+        /// Plaintext HTTP.
         Http = "HTTP",
         /// HTTP over TLS.
         Https = "HTTPS",
@@ -62,21 +62,21 @@ open_enum! {
 }
 
 object! {
-    /// TLS of a listener.
+    /// A listener's TLS settings.
     #[derive(Eq)]
     pub struct ListenerTls {
-        /// Whether TLS ends here.
+        /// Whether TLS is terminated or passed through.
         pub mode: TlsMode = json!("Terminate"),
         /// Certificates and their keys.
         pub certificate_refs as "certificateRefs": Vec<SecretObjectRef> [.max_items(64)],
-        /// Options of the implementation.
+        /// Implementation-specific options.
         pub options: BTreeMap<Arc<str>, Arc<str>> [.max_properties(16).max_length(4096)],
     }
     rules &[&listeners::TERMINATION_HAS_CERTIFICATES]
 }
 
 open_enum! {
-    /// Where TLS ends.
+    /// Where TLS is terminated.
     pub enum TlsMode {
         /// At the gateway.
         Terminate = "Terminate",
@@ -91,7 +91,7 @@ object! {
     pub struct AllowedRoutes {
         /// From which namespaces.
         pub namespaces: RouteNamespaces = json!({"from": "Same"}),
-        /// Of which kinds; none listed: those that fit the protocol.
+        /// The allowed kinds. If empty, those that suit the protocol.
         pub kinds: Vec<RouteGroupKind> [.max_items(8)],
     }
 }
@@ -100,7 +100,7 @@ object! {
     /// Namespaces from which routes may attach.
     #[derive(Eq)]
     pub struct RouteNamespaces {
-        /// Which.
+        /// How the namespaces are chosen.
         pub from: FromNamespaces [.one_of(&["All", "Selector", "Same"])] = json!("Same"),
         /// The labels of the namespaces, for `Selector`.
         pub selector: Option<LabelSelector>,
@@ -114,7 +114,7 @@ open_enum! {
         All = "All",
         /// Namespaces with the labels of a selector.
         Selector = "Selector",
-        /// The namespace of the object that allows.
+        /// The namespace of the allowing object.
         Same = "Same",
         /// No namespace. Only for ListenerSets.
         None = "None",
@@ -147,9 +147,9 @@ object! {
     pub struct ListenerFilter {
         /// Which of the fields applies.
         pub filter_type as "type": ListenerFilterType,
-        /// Asks a service whether the request may pass.
+        /// External authorization.
         pub external_auth as "externalAuth": Option<ExternalAuth>,
-        /// A filter of the implementation.
+        /// An implementation-specific filter.
         pub extension_ref as "extensionRef": Option<LocalObjectRef>,
     }
     rules filters::LISTENER_FILTER
@@ -175,7 +175,7 @@ object! {
         pub supported_kinds as "supportedKinds": Vec<RouteGroupKind> [.max_items(8)],
         /// How many routes are attached.
         pub attached_routes as "attachedRoutes": i32,
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])] = Required,
     }
 }

@@ -12,7 +12,7 @@ use crate::{
 };
 
 resource! {
-    /// More listeners for a Gateway, perhaps from another namespace.
+    /// Additional listeners for a Gateway, possibly from another namespace.
     pub struct ListenerSet: ListenerSet {
         spec: ListenerSetSpec,
         status: ListenerSetStatus = json!({"conditions": pending(&["Accepted", "Programmed"])}),
@@ -20,7 +20,7 @@ resource! {
 }
 
 object! {
-    /// What a ListenerSet shall be.
+    /// The spec of a ListenerSet.
     #[derive(Eq)]
     pub struct ListenerSetSpec {
         /// The Gateway.
@@ -35,10 +35,10 @@ object! {
 }
 
 object! {
-    /// How a ListenerSet is.
+    /// The status of a ListenerSet.
     #[derive(Eq, Default)]
     pub struct ListenerSetStatus {
-        /// Verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])

@@ -1,11 +1,11 @@
-//! Names as the Gateway API writes them, each with the limits of its CRD type, and [`ObjectKey`].
+//! The Gateway API's name types, each with its CRD's limits, and [`ObjectKey`].
 
 use std::{fmt, ops::Deref, sync::Arc};
 
 use crate::{
+    intern::intern,
     kind::Kind,
     patterns::{DNS_LABEL, DNS_SUBDOMAIN, GROUP, KIND},
-    recent,
     text::text,
 };
 
@@ -46,13 +46,14 @@ impl Group {
     }
 }
 
-/// What identifies an object. The version is no part of it: all served versions are one object.
+/// Identifies an object. The version is not part of it, since all served versions are the same object.
 ///
-/// Ordered by kind, then namespace, then name. One pointer, for some twenty indexes hold the key of every route.
+/// Ordered by kind, then namespace, then name. It is a single pointer, because some twenty indexes hold the key of
+/// every route.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey(Arc<KeyParts>);
 
-/// What an [`ObjectKey`] consists of.
+/// The parts of an [`ObjectKey`].
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyParts {
     /// The kind, which implies the group.
@@ -64,9 +65,9 @@ pub struct KeyParts {
 }
 
 impl ObjectKey {
-    /// The key of an object; `namespace` is dropped for kinds that are cluster-wide.
+    /// The key of an object. `namespace` is ignored for cluster-scoped kinds.
     pub fn new(kind: Kind, namespace: impl AsRef<str>, name: impl Into<Arc<str>>) -> Self {
-        let namespace = recent::shared(if kind.is_namespaced() { namespace.as_ref() } else { "" });
+        let namespace = intern(if kind.is_namespaced() { namespace.as_ref() } else { "" });
         Self(Arc::new(KeyParts { kind, namespace, name: name.into() }))
     }
 }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_refused_outside_its_limits() {
+    fn a_name_outside_its_limits_is_rejected() {
         assert_eq!(SectionName::new("web-1.a").map(|n| n.to_string()).ok(), Some("web-1.a".into()));
         assert!(SectionName::new("").is_err());
         assert!(SectionName::new("Web").is_err());

@@ -54,7 +54,7 @@ macro_rules! objects {
                 }
             }
 
-            /// The metadata, to change it; an object that is shared is copied first.
+            /// The metadata, mutably. A shared object is cloned first.
             pub fn metadata_mut(&mut self) -> &mut ObjectMeta {
                 match self {
                     $(Self::$kind(object) => &mut Arc::make_mut(object).metadata,)+
@@ -89,11 +89,11 @@ objects! {
     UdpRoute,
     /// Permission to refer across namespaces.
     ReferenceGrant,
-    /// How to speak TLS to a backend.
+    /// TLS settings for a backend.
     BackendTlsPolicy,
     /// Endpoints outside the cluster.
     Backend,
-    /// How proxies are set up.
+    /// Proxy settings.
     EnvoyProxy,
     /// Authentication and authorization.
     SecurityPolicy,
@@ -120,7 +120,7 @@ objects! {
 }
 
 impl Object {
-    /// What identifies it.
+    /// Its key.
     pub fn key(&self) -> ObjectKey {
         let metadata = self.metadata();
         ObjectKey::new(
@@ -130,14 +130,14 @@ impl Object {
         )
     }
 
-    /// How often its spec has changed; 1 where nobody counts.
+    /// Its `metadata.generation`, or 1 if that is absent.
     pub fn generation(&self) -> i64 {
         self.metadata().generation.unwrap_or(1)
     }
 }
 
 impl fmt::Debug for Object {
-    /// The key alone, so that no Secret is printed.
+    /// Prints only the key, so that no Secret is leaked.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.key().fmt(f)
     }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_says_where() {
+    fn a_decoding_error_has_its_field_path() {
         let wrong = json!({"metadata": {}, "spec": {"gatewayClassName": "x", "listeners": [
             {"name": "a", "port": 0, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}}
         ]}});

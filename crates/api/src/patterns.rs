@@ -1,5 +1,4 @@
-//! The patterns of the CRDs. They are the CRDs' own, to the letter: a pattern that forgets an
-//! anchor admits more than it seems to, and so do we.
+//! The CRDs' patterns, verbatim. Where one lacks an anchor and accepts more than it seems to, so do we.
 
 use std::sync::OnceLock;
 
@@ -90,7 +89,7 @@ patterns! {
         "a condition type such as Accepted or example.com/Ready";
     CONDITION_REASON = r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$",
         "a reason such as BackendNotFound: one word, beginning with a letter";
-    // No leap second: the API server refuses second 60.
+    // No leap seconds: the API server rejects second 60.
     DATE_TIME = r"^\d{4}-\d{2}-\d{2}[tT]\d{2}:\d{2}:[0-5]\d(\.\d+)?([zZ]|[+-]\d{2}:\d{2})$",
         "a time such as 2026-01-02T03:04:05Z";
     BASE64 = r"^(?:[A-Za-z0-9+/]{4})*[A-Za-z0-9+/]{2}(?:[A-Za-z0-9+/]{2}|[A-Za-z0-9+/]=|==)$",

@@ -14,7 +14,7 @@ use crate::{
     object::Object,
     references::PolicyTargetRef,
     resource::resource,
-    schema::{Described, Field, ReadError, Schema, object, read_field, write_field},
+    schema::{Field, ReadError, Schema, SchemaType, object, read_field, write_field},
     status::PolicyStatus,
 };
 
@@ -110,7 +110,7 @@ impl PolicySpec {
     }
 }
 
-impl Described for PolicySpec {
+impl SchemaType for PolicySpec {
     /// The fields that all kinds share; admission adds those of each kind.
     fn schema() -> Schema {
         let targets = vec![
@@ -193,7 +193,8 @@ impl Kind {
             Self::BackendTlsPolicy => &[Service, Backend],
             Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
             Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],
-            // The CRD admits no SecurityPolicy on TLSRoutes and UDPRoutes; one that names them still closes them.
+            // The CRD does not allow a SecurityPolicy on TLSRoutes and UDPRoutes, but one that names them still
+            // blocks them.
             Self::SecurityPolicy | Self::BackendTrafficPolicy | Self::EnvoyExtensionPolicy => {
                 &[Gateway, ListenerSet, HttpRoute, GrpcRoute, TcpRoute, TlsRoute, UdpRoute]
             }
@@ -201,9 +202,9 @@ impl Kind {
         }
     }
 
-    /// The kind of target that a policy of this kind means by `group` and `kind`, also if one of them is misspelt:
-    /// a typo must not leave the target unprotected. A group that belongs to another project means nothing.
-    pub fn meant_target(self, group: &str, kind: &str) -> Option<Self> {
+    /// The target kind that a policy of this kind intends by `group` and `kind`, even if one of them is misspelt: a
+    /// typo must not leave the target unprotected. Another project's group matches nothing.
+    pub fn intended_target(self, group: &str, kind: &str) -> Option<Self> {
         let kinds = self.target_kinds();
         let name = crate::spelling::nearest_within(2, kind, kinds.iter().map(|kind| kind.as_str()))?;
         let meant = kinds.iter().copied().find(|kind| kind.as_str() == name)?;
@@ -233,7 +234,7 @@ mod tests {
             (BackendTlsPolicy, "multicluster.x-k8s.io", "ServiceImport", None),
             (BackendTlsPolicy, "serving.knative.dev", "Service", None),
         ] {
-            assert_eq!(policy.meant_target(group, kind), meant, "{policy} {group} {kind}");
+            assert_eq!(policy.intended_target(group, kind), meant, "{policy} {group} {kind}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::{fmt, num::NonZeroU16};
 
 use serde_json::Value;
 
-use crate::schema::{Described, Integer, ReadError, Schema, serde_by_value};
+use crate::schema::{Integer, ReadError, Schema, SchemaType, serde_by_value};
 
 /// A TCP or UDP port, 1 to 65,535.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,13 +40,13 @@ impl From<PortNumber> for u16 {
     }
 }
 
-impl Described for PortNumber {
+impl SchemaType for PortNumber {
     fn schema() -> Schema {
         Schema::integer(Integer { min: Some(1), max: Some(65_535), int32: true, ..Integer::default() })
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
-        let port = <u16 as Described>::read(value)?;
+        let port = <u16 as SchemaType>::read(value)?;
         Self::new(port).ok_or_else(|| ReadError::new("must be at least 1"))
     }
 

@@ -6,27 +6,27 @@ use serde_json::Value;
 
 use crate::{
     patterns::{QUANTITY, WHOLE_QUANTITY},
-    schema::{Described, ReadError, Schema, Shape, integer, serde_by_value},
+    schema::{ReadError, Schema, SchemaType, Shape, integer, serde_by_value},
 };
 
-/// An integer or a text.
+/// An integer or a string.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum IntOrText {
     /// An integer.
     Int(i64),
-    /// A text, such as `25%`.
+    /// A string, such as `25%`.
     Text(Arc<str>),
 }
 
-/// A number of bytes, written as integer or as text with a unit.
+/// A number of bytes, written as an integer or as a string with a unit.
 ///
-/// A text is a whole number without leading zero and one of the units k, M, G, T, P, E (powers of
-/// 1000) and Ki, Mi, Gi, Ti, Pi, Ei (powers of 1024), or no unit. The CRDs admit any integer.
+/// A string is a whole number without a leading zero, with an optional unit: k, M, G, T, P, E (powers of 1000) or
+/// Ki, Mi, Gi, Ti, Pi, Ei (powers of 1024). The CRDs accept any integer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ByteQuantity(IntOrText);
 
 impl ByteQuantity {
-    /// The bytes; none where they are negative or too many for any machine.
+    /// The number of bytes, or `None` if it is negative or overflows.
     pub fn bytes(&self) -> Option<u64> {
         match &self.0 {
             IntOrText::Int(number) => u64::try_from(*number).ok(),
@@ -57,7 +57,7 @@ fn multiple(unit: &str) -> Option<u64> {
     Some(base.pow(power))
 }
 
-impl Described for IntOrText {
+impl SchemaType for IntOrText {
     fn schema() -> Schema {
         Schema::of(Shape::IntOrText(Vec::new()))
     }
@@ -79,7 +79,7 @@ impl Described for IntOrText {
     }
 }
 
-impl Described for ByteQuantity {
+impl SchemaType for ByteQuantity {
     fn schema() -> Schema {
         Schema::of(Shape::IntOrText(vec![&QUANTITY, &WHOLE_QUANTITY]))
     }
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_machine_has_is_no_number_of_bytes() {
+    fn negative_overflowing_and_malformed_quantities_have_no_byte_count() {
         for wrong in [json!(-1), json!("99Ei"), json!("1x"), json!(true)] {
             assert_eq!(bytes(wrong.clone()), None, "{wrong}");
         }

@@ -7,7 +7,7 @@ use crate::{
 };
 
 resource! {
-    /// Permission to refer to objects of the grant's namespace from others. Grants add up.
+    /// Allows references from other namespaces to objects in the grant's namespace. Grants are additive.
     pub struct ReferenceGrant: ReferenceGrant {
         spec: ReferenceGrantSpec,
     }
@@ -17,9 +17,9 @@ object! {
     /// Who may refer to what. Every `from` may refer to every `to`.
     #[derive(Eq)]
     pub struct ReferenceGrantSpec {
-        /// Who.
+        /// The referring objects.
         pub from: Vec<ReferenceGrantFrom> [.items(1, 16)] = Required,
-        /// To what.
+        /// The objects that they may refer to.
         pub to: Vec<ReferenceGrantTo> [.items(1, 16)] = Required,
     }
 }
@@ -45,7 +45,7 @@ object! {
         pub group: Group,
         /// Their kind.
         pub kind: KindName,
-        /// The name of one; absent: all.
+        /// The name of one object; all if absent.
         pub name: Option<ObjectName>,
     }
 }

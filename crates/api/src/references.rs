@@ -61,7 +61,7 @@ object! {
 }
 
 object! {
-    /// A backend and its share of the traffic.
+    /// A weighted backend.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct BackendRef {
         /// The group of the backend; the core group by default.
@@ -74,7 +74,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend: for a Service that of the Service, not of its pods.
         pub port: Option<PortNumber>,
-        /// Its share, relative to the sum of weights in its rule; 0 to 1,000,000, by default 1.
+        /// Its weight within the rule: 0 to 1,000,000, and 1 by default.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
     }
     rules references::BACKEND_REF
@@ -96,7 +96,7 @@ object! {
 }
 
 object! {
-    /// An object of any kind, perhaps in another namespace.
+    /// An object of any kind, possibly in another namespace.
     #[derive(Eq, PartialOrd, Ord, Hash)]
     pub struct ObjectRef {
         /// The group of the object.
@@ -139,7 +139,7 @@ object! {
 }
 
 impl From<&BackendObjectRef> for BackendRef {
-    /// With the whole traffic for its share.
+    /// As the only backend, with weight 1.
     fn from(backend: &BackendObjectRef) -> Self {
         Self {
             group: backend.group.clone(),

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use crate::kind::Kind;
 
-/// An object of a kind of ours.
+/// An object of one of our kinds.
 pub trait Resource {
     /// Its kind.
     const KIND: Kind;
@@ -27,10 +27,10 @@ macro_rules! resource {
         pub struct $name {
             /// Name, namespace, labels and the like.
             pub metadata: k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
-            /// What is wanted.
+            /// The desired state.
             pub spec: $spec,
             $(
-                /// What is.
+                /// The observed state.
                 pub status: Option<$status>,
             )?
         }
@@ -43,7 +43,7 @@ macro_rules! resource {
             }
         }
 
-        impl $crate::schema::Described for $name {
+        impl $crate::schema::SchemaType for $name {
             fn schema() -> $crate::schema::Schema {
                 use $crate::schema::Field;
                 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -2,21 +2,21 @@
 
 use crate::{hostname::Hostname, object::Object, references::ParentRef};
 
-/// Parents per route, at most.
+/// The maximum number of parents per route.
 pub const MAX_PARENTS: usize = 32;
-/// Host names per HTTPRoute or GRPCRoute, at most.
+/// The maximum number of hostnames per HTTPRoute or GRPCRoute.
 pub const MAX_HOSTNAMES: usize = 16;
-/// Rules per route, at most.
+/// The maximum number of rules per route.
 pub const MAX_RULES: usize = 16;
-/// Matches per rule, at most.
+/// The maximum number of matches per rule.
 pub const MAX_MATCHES: usize = 64;
-/// Filters per rule or backend, at most.
+/// The maximum number of filters per rule or backend.
 pub const MAX_FILTERS: usize = 16;
-/// Backends per rule, at most.
+/// The maximum number of backends per rule.
 pub const MAX_BACKENDS: usize = 16;
 
 impl Object {
-    /// What a route attaches to; nothing if the object is no route.
+    /// A route's `parentRefs`, or `None` if the object is not a route.
     pub fn route_parents(&self) -> Option<&[ParentRef]> {
         match self {
             Self::HttpRoute(route) => Some(&route.spec.parent_refs),
@@ -28,7 +28,7 @@ impl Object {
         }
     }
 
-    /// The hostnames that a route names; none for kinds that know no hostnames.
+    /// A route's hostnames. Empty for kinds without any.
     pub fn route_hostnames(&self) -> &[Hostname] {
         match self {
             Self::HttpRoute(route) => &route.spec.hostnames,

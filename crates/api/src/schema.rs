@@ -1,31 +1,31 @@
-//! Schemas: what a CRD says about a field, written beside the Rust type that holds it.
+//! Schemas: a CRD's constraints on a field, declared beside the Rust type that holds it.
 //!
-//! [`Described`] is the one trait behind it: a type tells its schema and reads and writes itself.
-//! `object!` derives it for structs, `text!` for strings with limits, `open_enum!` for enumerations.
+//! [`SchemaType`] is the trait behind them: a type provides its schema, and decodes and encodes itself. `object!`
+//! implements it for structs, `text!` for strings with limits, and `open_enum!` for enumerations.
 
 mod constraints;
-mod described;
 mod earlier_releases;
-mod misfit;
 mod object;
 mod open_enum;
+mod schema_type;
 mod served;
+mod type_errors;
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
 pub use constraints::{Constraint, constraints};
-pub use described::ReadError;
-pub(crate) use described::{Described, integer, read_field, serde_by_value, type_of, write_field};
-pub(crate) use misfit::{misfit, wanted};
 pub(crate) use object::object;
 pub(crate) use open_enum::open_enum;
-pub(crate) use served::{Served, served};
+pub use schema_type::ReadError;
+pub(crate) use schema_type::{SchemaType, integer, read_field, serde_by_value, type_of, write_field};
+pub(crate) use served::{ServedVersion, served};
+pub(crate) use type_errors::{expected_type, type_error_message};
 
 use crate::{cel::CelRule, field_path::Step, patterns::Pattern, text::TextLimits};
 
-/// What a CRD says about one value.
+/// A CRD's constraints on one value.
 #[derive(Clone, Debug)]
 pub(crate) struct Schema {
     pub(crate) shape: Shape,
@@ -47,11 +47,11 @@ pub(crate) enum Shape {
     Text(Text),
     Integer(Integer),
     Boolean,
-    /// An integer or a text (`x-kubernetes-int-or-string`); a text must match all the patterns.
+    /// An integer or a string (`x-kubernetes-int-or-string`). A string must match all the patterns.
     IntOrText(Vec<&'static Pattern>),
-    /// Whatever is written (`x-kubernetes-preserve-unknown-fields`).
+    /// Any value (`x-kubernetes-preserve-unknown-fields`).
     Anything,
-    /// `metadata`, which the API server checks by rules of its own.
+    /// `metadata`, which the API server validates by its own rules.
     Metadata,
 }
 
@@ -63,14 +63,14 @@ pub(crate) struct List {
     pub(crate) unique: Unique,
 }
 
-/// What may not occur twice in a list (`x-kubernetes-list-type`).
+/// The uniqueness constraint of a list (`x-kubernetes-list-type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unique {
-    /// `atomic`: anything may.
+    /// `atomic`: duplicates are allowed.
     Nothing,
-    /// `set`: values.
+    /// `set`: the values are unique.
     Values,
-    /// `map`: entries with the same values of these fields.
+    /// `map`: the values of these key fields are unique.
     By(&'static [&'static str]),
 }
 
@@ -112,29 +112,29 @@ pub(crate) struct Integer {
 #[derive(Clone, Debug)]
 pub(crate) struct Field {
     pub(crate) name: &'static str,
-    /// The same, as a step of a path; there so that examining an object allocates nothing.
+    /// The name as a path step, precomputed so that validation allocates nothing.
     pub(crate) step: Step,
     pub(crate) required: bool,
     pub(crate) default: Option<Value>,
     pub(crate) schema: Schema,
 }
 
-/// What it means that a field is absent.
+/// What happens when a field is absent.
 #[derive(Debug)]
 pub(crate) enum IfAbsent {
-    /// The object is refused.
-    Refused,
-    /// The API server writes this value.
+    /// The object is rejected.
+    Rejected,
+    /// This default is applied.
     Default(Value),
 }
 
-/// The field must be there: [`IfAbsent::Refused`], for fields whose type would let them be absent.
+/// Marks a field as required ([`IfAbsent::Rejected`]) although its type would allow it to be absent.
 #[derive(Debug)]
 pub(crate) struct Required;
 
 impl From<Required> for IfAbsent {
     fn from(Required: Required) -> Self {
-        Self::Refused
+        Self::Rejected
     }
 }
 
@@ -161,7 +161,7 @@ impl Schema {
         Self { shape: Shape::Object(fields), rules: rules.to_vec(), address: false }
     }
 
-    /// The schema of a field, by the path of field names; lists are stepped into.
+    /// The field at a path of field names, descending through lists.
     pub(crate) fn field_mut(&mut self, path: &[&str]) -> Option<&mut Field> {
         let (first, rest) = path.split_first()?;
         match &mut self.shape {
@@ -180,13 +180,13 @@ impl Schema {
 
 /// Limits of a field beyond those of its type, in the order a CRD would list them.
 impl Field {
-    pub(crate) fn of<T: Described>(name: &'static str) -> Self {
-        let field = Self::optionally(name, T::schema());
+    pub(crate) fn of<T: SchemaType>(name: &'static str) -> Self {
+        let field = Self::with_schema(name, T::schema());
         Self { required: T::absent().is_none(), ..field }
     }
 
-    /// A field that may be absent, and what it holds.
-    pub(crate) fn optionally(name: &'static str, schema: Schema) -> Self {
+    /// An optional field with this schema.
+    pub(crate) fn with_schema(name: &'static str, schema: Schema) -> Self {
         Self { name, step: Step::Field(Arc::from(name)), required: false, default: None, schema }
     }
 
@@ -195,10 +195,10 @@ impl Field {
         self
     }
 
-    /// What it means that the field is absent.
+    /// Sets what happens when the field is absent.
     pub(crate) fn if_absent(mut self, meaning: impl Into<IfAbsent>) -> Self {
         match meaning.into() {
-            IfAbsent::Refused => self.required = true,
+            IfAbsent::Rejected => self.required = true,
             IfAbsent::Default(value) => {
                 self.default = Some(value);
                 self.required = false;
@@ -261,7 +261,7 @@ impl Field {
         self
     }
 
-    /// A text in Base64.
+    /// Requires a base64 string.
     pub(crate) fn base64(self) -> Self {
         self.text(|text| text.format = Some(TextFormat::Byte))
     }
@@ -290,7 +290,7 @@ impl Field {
         })
     }
 
-    /// An integer that the CRD gives no format.
+    /// Marks an integer that has no `format` in the CRD.
     pub(crate) fn any_format(self) -> Self {
         self.integer(|integer| integer.int32 = false)
     }
@@ -328,7 +328,7 @@ impl Field {
         })
     }
 
-    /// Fewer values than the enumeration has in other places.
+    /// Restricts an enumeration to a subset of its values.
     pub(crate) fn one_of(self, values: &[&'static str]) -> Self {
         self.text(|text| text.values = Some(values.to_vec()))
     }

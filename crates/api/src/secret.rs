@@ -1,17 +1,17 @@
-//! [`Secret`]: as in the core group, but it never prints what it holds.
+//! [`Secret`]: like the core Secret, but its contents are never printed.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use k8s_openapi::{ByteString, api::core::v1, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 
-/// A Secret. `stringData` has gone into `data`.
+/// A Secret, with `stringData` merged into `data`.
 #[derive(Clone, PartialEq)]
 pub struct Secret {
     /// Name, namespace, labels and the like.
     pub metadata: ObjectMeta,
     /// The type, such as `kubernetes.io/tls`; `Opaque` if it names none.
     pub secret_type: Arc<str>,
-    /// What it holds.
+    /// Its contents.
     pub data: BTreeMap<Arc<str>, SecretBytes>,
 }
 
@@ -20,7 +20,7 @@ pub struct Secret {
 pub struct SecretBytes(Arc<[u8]>);
 
 impl SecretBytes {
-    /// The bytes, for those who know what they do.
+    /// The raw bytes. The caller must not log them.
     pub fn expose(&self) -> &[u8] {
         &self.0
     }
@@ -39,7 +39,7 @@ impl fmt::Debug for SecretBytes {
 }
 
 impl fmt::Debug for Secret {
-    /// Without annotations, too: `kubectl apply` leaves a copy of the data there.
+    /// Omits annotations too, since `kubectl apply` leaves a copy of the data there.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Secret")
             .field("namespace", &self.metadata.namespace)
@@ -51,7 +51,7 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// What it holds under a key.
+    /// The value of a key.
     pub fn get(&self, key: &str) -> Option<&[u8]> {
         self.data.get(key).map(SecretBytes::expose)
     }

@@ -1,4 +1,4 @@
-//! Keeping the requests of a session at one endpoint. Source: GEP-1619.
+//! Session persistence (sticky sessions). Source: GEP-1619.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::{
 };
 
 object! {
-    /// How a session is told and how long it lasts.
+    /// How a session is identified and how long it lasts.
     #[derive(Eq)]
     pub struct SessionPersistence {
-        /// By what it is told.
+        /// What identifies it.
         pub persistence_type as "type": SessionPersistenceType = json!("Cookie"),
-        /// How long it lasts at most.
+        /// Its maximum lifetime.
         pub absolute_timeout as "absoluteTimeout": Option<Duration>,
         /// The cookie.
         pub cookie: Option<SessionCookie>,
@@ -28,11 +28,11 @@ object! {
 }
 
 open_enum! {
-    /// By what a session is told.
+    /// What identifies a session.
     pub enum SessionPersistenceType {
-        /// By a cookie.
+        /// A cookie.
         Cookie = "Cookie",
-        /// By a header.
+        /// A header.
         Header = "Header",
     }
 }
@@ -41,7 +41,7 @@ object! {
     /// The cookie of a session.
     #[derive(Eq)]
     pub struct SessionCookie {
-        /// Its name; absent, the gateway chooses one.
+        /// Its name. If absent, the gateway chooses one.
         pub name: Option<HeaderName>,
         /// Its path.
         pub path: Arc<str> [.max_length(1024)] = json!("/"),

@@ -1,22 +1,22 @@
 //! "Did you mean": the nearest of several names.
 
-/// The name nearest to `written`, if one is near enough to be meant; of equally near ones the first by alphabet.
+/// The name closest to `written`, if one is close enough to be a typo. Ties go to the alphabetically first.
 pub fn nearest<'a>(written: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     nearest_within(written.chars().count() / 3 + 1, written, names)
 }
 
-/// The name nearest to `written`, if at most `far` characters of it differ; capitals do not.
+/// The name closest to `written`, within an edit distance of `max_distance`. Case is ignored.
 pub fn nearest_within<'a>(
-    far: usize,
+    max_distance: usize,
     written: &str,
     names: impl Iterator<Item = &'a str>,
 ) -> Option<&'a str> {
     let folded = written.to_lowercase();
     let length = folded.chars().count();
     names
-        .filter(|name| name.chars().count().abs_diff(length) <= far) // no distance is less, and this is cheap
+        .filter(|name| name.chars().count().abs_diff(length) <= max_distance) // a cheap lower bound on the distance
         .map(|name| (strsim::osa_distance(&folded, &name.to_lowercase()), name))
-        .filter(|(distance, _)| *distance <= far)
+        .filter(|(distance, _)| *distance <= max_distance)
         .min()
         .map(|(_, name)| name)
 }
@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_finds_its_name_and_another_word_finds_none() {
+    fn a_typo_finds_its_name_and_another_word_finds_none() {
         let names = ["hostname", "port", "protocol", "tls"];
         let near = |written| nearest(written, names.into_iter());
         assert_eq!(near("hostnames"), Some("hostname"));

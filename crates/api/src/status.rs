@@ -1,9 +1,10 @@
-//! Shapes that the statuses of several kinds share.
+//! The status types that several kinds share.
 
 use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
 
+pub use crate::deprecated::status::*;
 use crate::{
     patterns::{CONDITION_REASON, CONDITION_TYPE, CONTROLLER_NAME},
     references::ParentRef,
@@ -11,7 +12,7 @@ use crate::{
     text::text,
 };
 
-/// Conditions per object or part of it, at most.
+/// The maximum number of conditions in one list.
 pub const MAX_CONDITIONS: usize = 8;
 
 text! {
@@ -36,23 +37,23 @@ open_enum! {
         True = "True",
         /// It does not.
         False = "False",
-        /// It cannot be told (yet).
+        /// It is not known yet.
         Unknown = "Unknown",
     }
 }
 
 object! {
-    /// A verdict about an object or a part of it.
+    /// A condition of an object or of a part of it.
     #[derive(Eq)]
     pub struct Condition {
         /// What it is about.
         pub condition_type as "type": ConditionType,
         /// Whether it holds.
         pub status: ConditionStatus,
-        /// The generation of the object that was judged.
+        /// The generation of the object that it was computed from.
         pub observed_generation as "observedGeneration": Option<i64> [.min(0)],
-        /// When `status` last changed. The API requires it; whoever judges leaves it open, and
-        /// whoever writes the status fills it in.
+        /// When `status` last changed. The API requires it; resolution leaves it empty and the status writer fills
+        /// it in.
         pub last_transition_time as "lastTransitionTime": Option<Timestamp> = Required,
         /// Why, in one word.
         pub reason: ConditionReason,
@@ -62,8 +63,8 @@ object! {
 }
 
 impl Condition {
-    /// Whether both say the same, whenever it began.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    /// Whether both are equal apart from `lastTransitionTime`.
+    pub fn eq_ignoring_time(&self, other: &Self) -> bool {
         self.condition_type == other.condition_type
             && self.status == other.status
             && self.observed_generation == other.observed_generation
@@ -72,61 +73,64 @@ impl Condition {
     }
 }
 
-/// How the condition of a type stands among these; none where it is not among them.
+/// The status of the condition with this type, if there is one.
 #[must_use]
-pub fn verdict<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a ConditionStatus> {
+pub fn condition_status<'a>(
+    conditions: &'a [Condition],
+    condition_type: &str,
+) -> Option<&'a ConditionStatus> {
     let condition = conditions.iter().find(|condition| condition.condition_type.as_str() == condition_type);
     condition.map(|condition| &condition.status)
 }
 
 object! {
-    /// The status of a route: a verdict per parent.
+    /// The status of a route: one entry per parent.
     #[derive(Eq, Default)]
     pub struct RouteStatus {
-        /// Verdicts, of all controllers.
+        /// The entries of all controllers.
         pub parents: Vec<RouteParentStatus> [.max_items(32)] = Required,
     }
 }
 
 object! {
-    /// What one controller says about a route under one parent.
+    /// One controller's status of a route for one parent.
     #[derive(Eq)]
     pub struct RouteParentStatus {
         /// The parent, as the route's spec names it.
         pub parent_ref as "parentRef": ParentRef,
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
-        /// Its verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = Required,
     }
 }
 
 object! {
-    /// The status of a policy: a verdict per Gateway that it concerns.
+    /// The status of a policy: one entry per affected Gateway.
     #[derive(Eq, Default)]
     pub struct PolicyStatus {
-        /// Verdicts, of all controllers.
+        /// The entries of all controllers.
         pub ancestors: Vec<PolicyAncestorStatus> [.max_items(MAX_ANCESTORS)] = Required,
     }
 }
 
-/// Entries of a policy's `status.ancestors`, at most.
+/// The maximum number of entries in a policy's `status.ancestors`.
 pub const MAX_ANCESTORS: usize = 16;
 
 object! {
-    /// What one controller says about a policy under one ancestor.
+    /// One controller's status of a policy for one ancestor.
     #[derive(Eq)]
     pub struct PolicyAncestorStatus {
-        /// The ancestor: as a rule a Gateway.
+        /// The ancestor, usually a Gateway.
         pub ancestor_ref as "ancestorRef": ParentRef,
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
-        /// Its verdicts.
+        /// Its conditions.
         pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = Required,
     }
 }
 
-/// A status of conditions that wait for a controller, as the CRDs default it.
+/// The CRDs' default conditions, which wait for a controller.
 pub(crate) fn pending(types: &[&str]) -> serde_json::Value {
     types
         .iter()

@@ -10,7 +10,7 @@ pub(crate) struct TextLimits {
     pub(crate) min_length: usize,
     pub(crate) max_length: Option<usize>,
     pub(crate) pattern: Option<&'static Pattern>,
-    /// What is read in place of `pattern`, where other supported CRDs admit more.
+    /// The pattern that decoding uses instead of `pattern`, where other supported CRDs accept more.
     pub(crate) relaxed_pattern: Option<&'static Pattern>,
 }
 
@@ -60,19 +60,19 @@ impl TextLimits {
     }
 }
 
-/// Why a string is no value of a type.
+/// Why a string is not a valid value of its type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum InvalidText {
     /// Fewer characters than allowed.
     #[error("must have at least {min} characters")]
     TooShort {
-        /// The least number of characters.
+        /// The minimum number of characters.
         min: usize,
     },
     /// More characters than allowed.
     #[error("must have at most {max} characters")]
     TooLong {
-        /// The greatest number of characters.
+        /// The maximum number of characters.
         max: usize,
     },
     /// The pattern does not match.
@@ -83,7 +83,7 @@ pub enum InvalidText {
     },
 }
 
-/// A type for strings within limits: cheap to clone, valid once it exists.
+/// Defines a string type with limits. Its values are cheap to clone and always valid.
 macro_rules! text {
     (
         $(#[$meta:meta])*
@@ -97,10 +97,10 @@ macro_rules! text {
             pub(crate) const LIMITS: $crate::text::TextLimits =
                 $crate::text::TextLimits::NONE$(.$limit($value))*;
 
-            /// The value, if it is within the limits of its type.
+            /// Validates a string.
             ///
             /// # Errors
-            /// The first limit that it breaks.
+            /// The first limit that it violates.
             pub fn new(
                 text: impl Into<std::sync::Arc<str>>,
             ) -> Result<Self, $crate::text::InvalidText> {
@@ -108,7 +108,7 @@ macro_rules! text {
                 Self::LIMITS.check(&text).map(|()| Self(text))
             }
 
-            /// For texts that are known to be valid where they are written.
+            /// For literals that are known to be valid.
             #[allow(dead_code, reason = "some types have no well-known values")]
             pub(crate) fn unchecked(text: &'static str) -> Self {
                 debug_assert!(Self::LIMITS.check(text).is_ok());
@@ -176,13 +176,13 @@ macro_rules! text {
             }
         }
 
-        impl $crate::schema::Described for $name {
+        impl $crate::schema::SchemaType for $name {
             fn schema() -> $crate::schema::Schema {
                 $crate::schema::Schema::text(Self::LIMITS)
             }
 
             fn read(value: serde_json::Value) -> Result<Self, $crate::schema::ReadError> {
-                let text = <std::sync::Arc<str> as $crate::schema::Described>::read(value)?;
+                let text = <std::sync::Arc<str> as $crate::schema::SchemaType>::read(value)?;
                 Self::LIMITS.relaxed().check(&text).map(|()| Self(text)).map_err($crate::schema::ReadError::new)
             }
 

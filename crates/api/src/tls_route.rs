@@ -12,11 +12,11 @@ use crate::{
     status::RouteStatus,
 };
 
-/// Server names per TLSRoute, at most.
+/// The maximum number of server names per TLSRoute.
 pub const MAX_SERVER_NAMES: usize = 1024;
 
 resource! {
-    /// Which TLS connections go where, by server name.
+    /// Routes TLS connections by server name (SNI).
     pub struct TlsRoute: TlsRoute {
         spec: TlsRouteSpec,
         status: RouteStatus,
@@ -24,7 +24,7 @@ resource! {
 }
 
 object! {
-    /// Which TLS connections go where.
+    /// The spec of a TLSRoute.
     #[derive(Eq)]
     pub struct TlsRouteSpec {
         /// The Gateways, ListenerSets or Services it attaches to.

@@ -103,7 +103,7 @@ mod tests {
         let said = checked(&(0..250).map(route).collect::<String>());
         assert_eq!(said.matches("error[PC0208]").count(), 201);
         assert!(
-            said.contains("and 50 more: a text of the wrong form") && said.contains(" 250 errors"),
+            said.contains("and 50 more: a string with an invalid format") && said.contains(" 250 errors"),
             "{said}"
         );
     }

@@ -1,13 +1,13 @@
-//! Kinds of Kubernetes itself: defaults, and the mistakes that users of files make.
+//! Built-in Kubernetes kinds: defaults, and the mistakes that people make in files.
 //!
-//! They have no CRD, and their own API server is stricter than this. What gets through is what
-//! routing needs to be sure of.
+//! They have no CRD, and the API server's own validation is stricter than this. Only what routing relies on is
+//! checked.
 
 mod config_maps;
+mod decode;
 mod endpoint_slices;
 mod secrets;
 mod services;
-mod watched;
 
 use k8s_openapi::api::{
     certificates::v1::ClusterTrustBundle,
@@ -17,7 +17,7 @@ use k8s_openapi::api::{
 use serde_json::{Map, Value};
 
 use super::{
-    Findings, metadata,
+    ValidationContext, metadata,
     rules::{CORE_OBJECT, REQUIRED},
 };
 use crate::{
@@ -28,48 +28,52 @@ use crate::{
     secret::Secret,
 };
 
-/// The label that every Namespace has, by its own name.
+/// The label that holds every Namespace's own name.
 const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-pub(super) fn admit(kind: Kind, mut fields: Map<String, Value>, findings: &mut Findings) -> Option<Object> {
+pub(super) fn admit(
+    kind: Kind,
+    mut fields: Map<String, Value>,
+    ctx: &mut ValidationContext,
+) -> Option<Object> {
     fields.insert("apiVersion".to_owned(), Value::from(kind.api_version()));
     match kind {
-        Kind::Secret => secrets::normalise(&mut fields, findings),
+        Kind::Secret => secrets::normalise(&mut fields, ctx),
         Kind::ConfigMap => config_maps::normalise(&mut fields),
         _ => {}
     }
     let value = Value::Object(fields);
-    metadata::examine(kind, &value, findings);
-    if findings.refuse() {
-        return None; // reading would say the same again, less well
+    metadata::validate(kind, &value, ctx);
+    if ctx.has_error() {
+        return None; // decoding would repeat the errors, less clearly
     }
     let object = match kind {
         Kind::Service => {
-            let mut service: Service = watched::read(&value, findings)?;
-            services::examine(&mut service, findings);
+            let mut service: Service = decode::read(&value, ctx)?;
+            services::validate(&mut service, ctx);
             service.into()
         }
         Kind::EndpointSlice => {
-            let mut slice: EndpointSlice = watched::read(&value, findings)?;
-            endpoint_slices::examine(&mut slice, findings);
+            let mut slice: EndpointSlice = decode::read(&value, ctx)?;
+            endpoint_slices::validate(&mut slice, ctx);
             slice.into()
         }
         Kind::Secret => {
-            let secret: k8s_openapi::api::core::v1::Secret = watched::read(&value, findings)?;
+            let secret: k8s_openapi::api::core::v1::Secret = decode::read(&value, ctx)?;
             let secret = Secret::from(secret);
-            secrets::examine(&secret, findings);
+            secrets::validate(&secret, ctx);
             secret.into()
         }
         Kind::Namespace => {
-            let mut namespace: Namespace = watched::read(&value, findings)?;
+            let mut namespace: Namespace = decode::read(&value, ctx)?;
             label_with_name(&mut namespace);
             namespace.into()
         }
-        Kind::ConfigMap => watched::read::<ConfigMap>(&value, findings)?.into(),
+        Kind::ConfigMap => decode::read::<ConfigMap>(&value, ctx)?.into(),
         Kind::ClusterTrustBundle => {
-            let bundle: ClusterTrustBundle = watched::read(&value, findings)?;
+            let bundle: ClusterTrustBundle = decode::read(&value, ctx)?;
             if bundle.spec.trust_bundle.is_empty() {
-                missing(FieldPath::of("spec").field("trustBundle"), findings);
+                missing(FieldPath::of("spec").field("trustBundle"), ctx);
             }
             bundle.into()
         }
@@ -85,19 +89,19 @@ fn label_with_name(namespace: &mut Namespace) {
     }
 }
 
-/// Base64 as the API server reads it: it ignores line breaks.
-fn unbroken(base64: &mut String) {
+/// Removes line breaks from base64, which the API server ignores.
+fn remove_line_breaks(base64: &mut String) {
     base64.retain(|c| c != '\n' && c != '\r');
 }
 
-fn missing(path: FieldPath, findings: &mut Findings) {
+fn missing(path: FieldPath, ctx: &mut ValidationContext) {
     let name = match path.steps().last() {
         Some(Step::Field(name) | Step::Key(name)) => name.clone(),
         _ => "value".into(),
     };
-    findings.push(Diagnostic::new(&REQUIRED, path, format!("{name} is required")));
+    ctx.push(Diagnostic::new(&REQUIRED, path, format!("{name} is required")));
 }
 
-fn refuse(path: FieldPath, message: impl Into<String>, findings: &mut Findings) {
-    findings.push(Diagnostic::new(&CORE_OBJECT, path, message));
+fn reject(path: FieldPath, message: impl Into<String>, ctx: &mut ValidationContext) {
+    ctx.push(Diagnostic::new(&CORE_OBJECT, path, message));
 }

@@ -7,7 +7,7 @@ use crate::{
     text::TextLimits,
 };
 
-/// What to change so that a value matches, where a common mistake explains it.
+/// A suggested fix, if a common mistake explains why the value does not match.
 pub(super) fn correction(limits: &TextLimits, value: &str) -> Option<String> {
     let pattern = limits.pattern?;
     let mut candidates = general(value).into_iter().chain(for_pattern(pattern, value));
@@ -19,7 +19,7 @@ pub(super) fn correction(limits: &TextLimits, value: &str) -> Option<String> {
     fitting.or_else(|| other_field(pattern, value))
 }
 
-/// A change in words, and the value after it if the change applies.
+/// The description of a fix, and the fixed value if it applies.
 type Candidate = (&'static str, Option<String>);
 
 fn general(value: &str) -> [Candidate; 5] {
@@ -28,7 +28,7 @@ fn general(value: &str) -> [Candidate; 5] {
     let host = lower.rsplit_once(':').filter(|(_, port)| is_port(port)).map(|(host, _)| host);
     let host_of_url = lower.split_once("://").and_then(|(_, rest)| rest.split(['/', ':']).next());
     [
-        ("write it without capitals", Some(lower.clone())),
+        ("write it in lower case", Some(lower.clone())),
         ("leave the port out", host.map(|host| host.trim_matches(['[', ']']).to_owned())),
         ("remove the whitespace around it", Some(value.trim().to_owned())),
         ("remove the last character", value.strip_suffix(['.', '/', ':']).map(str::to_owned)),
@@ -49,7 +49,7 @@ fn for_pattern(pattern: &Pattern, value: &str) -> Option<Candidate> {
     }
 }
 
-/// The value is fine, in another field or in none.
+/// A hint for a value that belongs in another field, or should be omitted.
 fn other_field(pattern: &Pattern, value: &str) -> Option<String> {
     let is_name = FQDN.matches(value) && value.contains(|c: char| c.is_ascii_alphabetic());
     if ptr::eq(pattern, &raw const IP_ADDRESS) && is_name {
@@ -69,9 +69,9 @@ mod tests {
     use crate::patterns::HEADER_NAME;
 
     #[test]
-    fn a_common_mistake_has_its_remedy() {
+    fn common_mistakes_get_a_suggested_fix() {
         let cases: [(&'static Pattern, &str, Option<&str>); 14] = [
-            (&HOSTNAME, "App.test", Some("write it without capitals: app.test")),
+            (&HOSTNAME, "App.test", Some("write it in lower case: app.test")),
             (&HOSTNAME, "app.test:8080", Some("leave the port out: app.test")),
             (&HOSTNAME, "https://app.test/", Some("write the host alone: app.test")),
             (&HOSTNAME, "app.test.", Some("remove the last character: app.test")),

@@ -1,11 +1,11 @@
-//! Setting defaults.
+//! Applies defaults.
 
 use serde_json::Value;
 
 use super::MAX_DIAGNOSTICS_PER_RULE;
 use crate::schema::{Schema, Shape};
 
-/// Writes the defaults of absent fields, also into what a default has just written.
+/// Fills in absent fields recursively, including inside values that were just defaulted.
 pub(super) fn set(schema: &Schema, value: &mut Value) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {

@@ -1,14 +1,14 @@
-//! Converts `sessionPersistence` from the shape of Gateway API v1.4 to v1.6 into that of v1.7.
+//! Converts `sessionPersistence` from the schema of Gateway API v1.4 to v1.6 into that of v1.7.
 //!
 //! It runs after validation, so errors name the fields as they were written.
 
 use serde_json::{Map, Value, json};
 
-use super::{Findings, rules::FIELD_REMOVED};
+use super::{ValidationContext, rules::FIELD_REMOVED};
 use crate::{diagnostic::Diagnostic, field_path::FieldPath, header::HeaderName, kind::Kind};
 
-/// Converts a valid object in place, and warns of each field that is lost.
-pub(super) fn convert(kind: Kind, object: &mut Value, findings: &mut Findings) {
+/// Converts a valid object in place, and warns about each field that is dropped.
+pub(super) fn convert(kind: Kind, object: &mut Value, ctx: &mut ValidationContext) {
     if !matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) {
         return;
     }
@@ -17,7 +17,7 @@ pub(super) fn convert(kind: Kind, object: &mut Value, findings: &mut Findings) {
         let Some(Value::Object(session)) = rule.get_mut("sessionPersistence") else { continue };
         let path = FieldPath::of("spec").field("rules").index(index).field("sessionPersistence");
         for (field, why) in convert_session(session) {
-            findings.push(Diagnostic::new(
+            ctx.push(Diagnostic::new(
                 &FIELD_REMOVED,
                 path.field(field),
                 format!("{field} has no effect: {why}"),
@@ -26,7 +26,7 @@ pub(super) fn convert(kind: Kind, object: &mut Value, findings: &mut Findings) {
     }
 }
 
-/// Returns the fields that are lost, each with the reason.
+/// Returns the dropped fields, each with the reason.
 fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'static str)> {
     let mut lost = Vec::new();
     if session.remove("idleTimeout").is_some() {
@@ -64,7 +64,7 @@ mod tests {
         json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec})
     }
 
-    /// The session as it is read, and `code last-field` of each finding.
+    /// The converted session, and `code last-field` of each diagnostic.
     fn read_session(kind: &str, session: &Value) -> (Option<Value>, Vec<String>) {
         let admitted = admit(object(kind, &json!({"rules": [{"sessionPersistence": session}]})));
         let session = admitted.object.map(|object| match object {
@@ -105,10 +105,10 @@ mod tests {
             (json!({"type": "Header", "cookieConfig": {}}), &unnamed_header, &["PC0260 cookieConfig"]),
         ];
         for kind in ["HTTPRoute", "GRPCRoute"] {
-            for (written, expected, findings) in &cases {
+            for (written, expected, diagnostics) in &cases {
                 let (session, found) = read_session(kind, written);
                 assert_eq!(session.as_ref(), Some(*expected), "{kind} {written}");
-                assert_eq!(found, *findings, "{kind} {written}");
+                assert_eq!(found, *diagnostics, "{kind} {written}");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Which kind and version an object is of.
+//! Identifies an object's kind and version.
 
 use serde_json::{Map, Value};
 
@@ -10,14 +10,14 @@ use crate::{
     field_path::FieldPath,
     kind::{ENVOY_GATEWAY, GATEWAY_API, Kind},
     spelling::{nearest, nearest_within},
-    unread,
+    unsupported,
 };
 
-/// Groups of which every kind is of interest here, whether it is read yet or not.
+/// Groups in which even an unsupported kind deserves a warning.
 const OUR_GROUPS: [&str; 2] = ["gateway.networking.x-k8s.io", ENVOY_GATEWAY];
-/// Characters by which a group may differ from the Gateway API's and still be meant for it. `networking.istio.io`,
-/// which has a Gateway of its own, is further away.
-const SLIP_OF_GROUP: usize = 4;
+/// The maximum edit distance at which a group counts as a typo for the Gateway API's. `networking.istio.io`, which
+/// has its own Gateway kind, is further away.
+const MAX_GROUP_TYPO_DISTANCE: usize = 4;
 
 /// A kind and one of its served versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,8 +34,9 @@ pub(super) fn identify(value: &Value) -> Result<Identity, Box<Diagnostic>> {
     let api_version = text(value, "apiVersion").ok_or_else(|| missing("apiVersion"))?;
     let kind_name = text(value, "kind").ok_or_else(|| missing("kind"))?;
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    let kind = Kind::of(group, kind_name)
-        .ok_or_else(|| Box::new(unread::with_targets(*not_read(api_version, group, kind_name), value)))?;
+    let kind = Kind::of(group, kind_name).ok_or_else(|| {
+        Box::new(unsupported::with_targets(*not_read(api_version, group, kind_name), value))
+    })?;
     let served = kind.versions().iter().find(|served| **served == version);
     served
         .map(|version| Identity { kind, version })
@@ -46,7 +47,7 @@ fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
 
-/// What an object that has no key says of itself.
+/// The identifying fields of an object that has no key.
 pub(super) fn document(fields: &Map<String, Value>) -> Document {
     let text = |fields: Option<&Map<String, Value>>, field: &str| {
         let text = fields?.get(field)?.as_str().filter(|text| !text.is_empty());
@@ -58,22 +59,22 @@ pub(super) fn document(fields: &Map<String, Value>) -> Document {
         kind: text(Some(fields), "kind"),
         namespace: text(metadata, "namespace"),
         name: text(metadata, "name"),
-        targets: unread::targets(fields),
+        targets: unsupported::targets(fields),
     }
 }
 
-/// A version that a known kind does not have.
+/// The diagnostic for an unserved version of a known kind.
 fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
     let versions: Vec<_> = kind.versions().iter().map(|version| kind.api_version_of(version)).collect();
     let message = format!("{kind} is not served as {api_version}, but as {}", versions.join(" and "));
-    let meant = nearest(version, kind.versions().iter().copied());
-    let meant = meant.map_or_else(|| kind.api_version(), |meant| kind.api_version_of(meant));
+    let intended = nearest(version, kind.versions().iter().copied());
+    let intended = intended.map_or_else(|| kind.api_version(), |intended| kind.api_version_of(intended));
     Diagnostic::new(&VERSION_NOT_SERVED, FieldPath::of("apiVersion"), message)
-        .with_hint(format!("did you mean {meant}?"))
+        .with_hint(format!("did you mean {intended}?"))
 }
 
-/// A kind that is not read. An error where the Gateway API is meant, since an API server would not know the kind;
-/// worth a warning where it looks like a slip, or where its group is one of ours.
+/// The diagnostic for an unsupported kind. It is an error if the Gateway API is meant, since an API server would
+/// not know the kind either. It is a warning if it looks like a typo or its group is one of ours.
 fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
@@ -97,7 +98,7 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     } else if OUR_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)
-        && is_of_kubernetes(group)
+        && is_kubernetes_group(group)
     {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("use apiVersion: {}", known.api_version()))
     } else {
@@ -109,26 +110,26 @@ fn names_in(group: &str) -> impl Iterator<Item = &'static str> {
     Kind::ALL.iter().filter(move |known| known.group() == group).map(|known| known.as_str())
 }
 
-/// Whether nobody but Kubernetes can define kinds in a group: it is the core group, or its name is protected.
-fn is_of_kubernetes(group: &str) -> bool {
+/// Whether only Kubernetes can define kinds in a group: the core group, or one with a protected name.
+fn is_kubernetes_group(group: &str) -> bool {
     group.is_empty() || group.ends_with("k8s.io")
 }
 
-/// What is meant for the Gateway API and is not there: a kind that its group does not have, or one of its kinds
-/// under a group that is not its own, or that is no group at all.
+/// The error for a Gateway API kind that does not exist: an unknown kind in its group, or a known kind in a wrong
+/// or missing group.
 fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
     let known = names_in(GATEWAY_API).any(|name| name == kind);
     // `apiVersion: gateway.networking.k8s.io` reads as a version of the core group.
     let group = if group.is_empty() && api_version.contains('.') { api_version } else { group };
-    let is_slip =
-        group != GATEWAY_API && nearest_within(SLIP_OF_GROUP, group, std::iter::once(GATEWAY_API)).is_some();
-    let meant = nearest(kind, names_in(GATEWAY_API));
-    let (field, hint) = if known && (is_slip || is_of_kubernetes(group)) {
+    let is_typo = group != GATEWAY_API
+        && nearest_within(MAX_GROUP_TYPO_DISTANCE, group, std::iter::once(GATEWAY_API)).is_some();
+    let intended = nearest(kind, names_in(GATEWAY_API));
+    let (field, hint) = if known && (is_typo || is_kubernetes_group(group)) {
         ("apiVersion", Some(format!("did you mean apiVersion: {GATEWAY_API}/v1?")))
     } else if group == GATEWAY_API {
-        ("kind", meant.map(|name| format!("did you mean {name}?")))
-    } else if let Some(name) = meant
-        && is_slip
+        ("kind", intended.map(|name| format!("did you mean {name}?")))
+    } else if let Some(name) = intended
+        && is_typo
         && !OUR_GROUPS.contains(&group)
     {
         ("apiVersion", Some(format!("did you mean {name} of {GATEWAY_API}/v1?")))
@@ -146,12 +147,12 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
 /// One of Envoy Gateway's protecting policies with a typo in its kind or group: ignoring it would drop the protection.
 fn misspelt_policy(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
     let name = nearest(kind, names_in(ENVOY_GATEWAY))?;
-    let meant = Kind::of(ENVOY_GATEWAY, name).filter(|meant| meant.can_protect())?;
+    let intended = Kind::of(ENVOY_GATEWAY, name).filter(|intended| intended.can_protect())?;
     let group = if group.is_empty() && api_version.contains('.') { api_version } else { group };
-    let is_slip = nearest_within(SLIP_OF_GROUP, group, std::iter::once(ENVOY_GATEWAY)).is_some();
-    let is_meant = is_slip || name == kind && (group.is_empty() || group == GATEWAY_API);
+    let is_typo = nearest_within(MAX_GROUP_TYPO_DISTANCE, group, std::iter::once(ENVOY_GATEWAY)).is_some();
+    let is_intended = is_typo || name == kind && (group.is_empty() || group == GATEWAY_API);
     let field = if name == kind { "apiVersion" } else { "kind" };
     let message = format!("there is no kind {kind} in {api_version}");
-    let hint = format!("did you mean {name} of {}?", meant.api_version());
-    is_meant.then(|| Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message).with_hint(hint))
+    let hint = format!("did you mean {name} of {}?", intended.api_version());
+    is_intended.then(|| Diagnostic::new(&NO_SUCH_KIND, FieldPath::of(field), message).with_hint(hint))
 }

@@ -1,11 +1,11 @@
-//! What an API server asks of the metadata of all objects.
+//! The API server's validation of object metadata.
 
 mod owners;
 
 use serde_json::{Map, Value};
 
 use super::{
-    Findings,
+    ValidationContext,
     rules::{CLUSTER_WIDE, METADATA, REQUIRED, WRONG_TYPE},
 };
 use crate::{
@@ -13,15 +13,15 @@ use crate::{
     field_path::{FieldPath, Step},
     kind::Kind,
     patterns::{DNS_LABEL, DNS_SUBDOMAIN, LABEL_KEY, LABEL_VALUE},
-    schema::{Described, type_of},
+    schema::{SchemaType, type_of},
 };
 
-/// All annotations of an object together, in bytes of keys and values.
+/// The maximum total size of an object's annotations, keys and values, in bytes.
 const MAX_ANNOTATIONS_BYTES: usize = 256 * 1024;
 
-/// Takes nulls in labels and annotations for empty texts, as the API server does, sets the
-/// namespace `default` where one is needed, and removes it where there can be none.
-pub(super) fn normalise(kind: Kind, fields: &mut Map<String, Value>, findings: &mut Findings) {
+/// Converts null labels and annotations to empty strings, as the API server does. Defaults the namespace of
+/// namespaced kinds to `default`, and removes that of cluster-scoped ones.
+pub(super) fn normalise(kind: Kind, fields: &mut Map<String, Value>, ctx: &mut ValidationContext) {
     let metadata = fields.entry("metadata").or_insert_with(|| Value::Object(Map::new()));
     if metadata.is_null() {
         *metadata = Value::Object(Map::new());
@@ -39,52 +39,52 @@ pub(super) fn normalise(kind: Kind, fields: &mut Map<String, Value>, findings: &
         metadata.insert("namespace".to_owned(), Value::from("default"));
     } else if !kind.is_namespaced() && metadata.remove("namespace").is_some() && !is_absent {
         let path = FieldPath::of("metadata").field("namespace");
-        let message = format!("{kind} has no namespaces");
-        findings.push(Diagnostic::new(&CLUSTER_WIDE, path, message));
+        let message = format!("{kind} is cluster-scoped");
+        ctx.push(Diagnostic::new(&CLUSTER_WIDE, path, message));
     }
 }
 
-/// Examines the metadata of an object of a kind.
-pub(super) fn examine(kind: Kind, object: &Value, findings: &mut Findings) {
+/// Validates an object's metadata.
+pub(super) fn validate(kind: Kind, object: &Value, ctx: &mut ValidationContext) {
     let Some(value) = object.get("metadata") else { return };
-    findings.within(Step::Field("metadata".into()), |findings| {
+    ctx.within(Step::Field("metadata".into()), |ctx| {
         let Some(metadata) = value.as_object() else {
             let message = format!("must be an object, not {}", type_of(value));
-            return findings.report(&WRONG_TYPE, message);
+            return ctx.report(&WRONG_TYPE, message);
         };
         if let Err(error) = k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta::read(value.clone()) {
             let path = FieldPath::of("metadata");
             let path = error.path.steps().iter().cloned().fold(path, |path, step| path.then(step));
-            return findings.push(Diagnostic::new(&WRONG_TYPE, path, error.message));
+            return ctx.push(Diagnostic::new(&WRONG_TYPE, path, error.message));
         }
-        examine_name(kind, metadata, findings);
+        validate_name(kind, metadata, ctx);
         if let Some(namespace) = text(metadata, "namespace") {
-            examine_dns("namespace", namespace, NameForm::Label, findings);
+            validate_dns("namespace", namespace, NameFormat::Label, ctx);
         }
-        examine_keys(metadata, "labels", findings);
-        examine_keys(metadata, "annotations", findings);
-        examine_label_values(metadata, findings);
-        examine_annotations_size(metadata, findings);
-        owners::examine(metadata, findings);
+        validate_keys(metadata, "labels", ctx);
+        validate_keys(metadata, "annotations", ctx);
+        validate_label_values(metadata, ctx);
+        validate_annotations_size(metadata, ctx);
+        owners::validate(metadata, ctx);
     });
 }
 
-/// Forms that names of objects have.
+/// The formats of object names.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum NameForm {
+enum NameFormat {
     /// Up to 63 letters, digits and dashes.
     Label,
     /// Up to 253 characters: labels separated by dots.
     Subdomain,
-    /// Anything that fits into a path.
+    /// Any valid URL path segment.
     Path,
 }
 
-const fn form_of_names(kind: Kind) -> NameForm {
+const fn name_format(kind: Kind) -> NameFormat {
     match kind {
-        Kind::Service | Kind::Namespace => NameForm::Label,
-        Kind::ClusterTrustBundle => NameForm::Path,
-        _ => NameForm::Subdomain,
+        Kind::Service | Kind::Namespace => NameFormat::Label,
+        Kind::ClusterTrustBundle => NameFormat::Path,
+        _ => NameFormat::Subdomain,
     }
 }
 
@@ -92,78 +92,78 @@ fn text<'a>(metadata: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
     metadata.get(name).and_then(Value::as_str)
 }
 
-fn examine_name(kind: Kind, metadata: &Map<String, Value>, findings: &mut Findings) {
+fn validate_name(kind: Kind, metadata: &Map<String, Value>, ctx: &mut ValidationContext) {
     match text(metadata, "name") {
         Some(name) if !name.is_empty() => {
-            examine_dns("name", name, form_of_names(kind), findings);
+            validate_dns("name", name, name_format(kind), ctx);
         }
-        _ => findings.within(Step::Field("name".into()), |findings| {
-            findings.report(&REQUIRED, "name is required");
+        _ => ctx.within(Step::Field("name".into()), |ctx| {
+            ctx.report(&REQUIRED, "name is required");
         }),
     }
 }
 
-fn examine_dns(field: &'static str, name: &str, form: NameForm, findings: &mut Findings) {
+fn validate_dns(field: &'static str, name: &str, form: NameFormat, ctx: &mut ValidationContext) {
     let (is_good, message) = match form {
-        NameForm::Label => (
+        NameFormat::Label => (
             name.len() <= 63 && DNS_LABEL.matches(name),
             "must be at most 63 lower case letters, digits and -, with a letter or digit at both ends",
         ),
-        NameForm::Subdomain => (
+        NameFormat::Subdomain => (
             name.len() <= 253 && DNS_SUBDOMAIN.matches(name),
             "must be at most 253 lower case letters, digits, - and ., with a letter or digit at both \
              ends and around each dot",
         ),
-        NameForm::Path => (
+        NameFormat::Path => (
             !matches!(name, "." | "..") && !name.contains(['/', '%']),
             "must not be . or .., and not contain / or %",
         ),
     };
     if !is_good {
-        findings.within(Step::Field(field.into()), |findings| {
-            findings.report(&METADATA, format!("{name:?} {message}"));
+        ctx.within(Step::Field(field.into()), |ctx| {
+            ctx.report(&METADATA, format!("{name:?} {message}"));
         });
     }
 }
 
-/// Keys of labels and annotations: a name of up to 63 characters, perhaps after a DNS name and a
-/// slash. Annotations are compared in lower case.
-fn examine_keys(metadata: &Map<String, Value>, field: &'static str, findings: &mut Findings) {
+/// Validates label and annotation keys: a name of up to 63 characters, with an optional DNS prefix and slash.
+/// Annotation keys are lowercased first.
+fn validate_keys(metadata: &Map<String, Value>, field: &'static str, ctx: &mut ValidationContext) {
     let map = metadata.get(field).and_then(Value::as_object);
     for key in map.into_iter().flat_map(Map::keys) {
         let folded = if field == "annotations" { key.to_lowercase() } else { key.clone() };
         if !is_qualified_name(&folded) {
-            findings.within(Step::Field(field.into()), |findings| {
+            ctx.within(Step::Field(field.into()), |ctx| {
                 let message = format!(
-                    "key {key:?} must be a name of at most 63 characters, perhaps after a DNS name and /"
+                    "key {key:?} must be a name of at most 63 characters, with an optional DNS prefix and /"
                 );
-                findings.report(&METADATA, message);
+                ctx.report(&METADATA, message);
             });
         }
     }
 }
 
-/// A name of up to 63 characters, perhaps after a DNS name of up to 253 and a slash.
+/// A name of up to 63 characters, with an optional DNS prefix of up to 253 and a slash.
 fn is_qualified_name(text: &str) -> bool {
     LABEL_KEY.matches(text) && text.split_once('/').is_none_or(|(prefix, _)| prefix.len() <= 253)
 }
 
-fn examine_label_values(metadata: &Map<String, Value>, findings: &mut Findings) {
+fn validate_label_values(metadata: &Map<String, Value>, ctx: &mut ValidationContext) {
     let labels = metadata.get("labels").and_then(Value::as_object);
     for value in labels.into_iter().flat_map(Map::values).filter_map(Value::as_str) {
         if value.len() > 63 || !LABEL_VALUE.matches(value) {
-            findings.within(Step::Field("labels".into()), |findings| {
+            ctx.within(Step::Field("labels".into()), |ctx| {
                 let message = format!(
                     "value {value:?} must be at most 63 letters, digits, -, _ and ., with a letter or \
                      digit at both ends"
                 );
-                findings.report(&METADATA, message);
+                ctx.report(&METADATA, message);
             });
         }
     }
 }
 
-fn examine_annotations_size(metadata: &Map<String, Value>, findings: &mut Findings) {
+fn validate_annotations_size(metadata: &Map<String, Value>, ctx: &mut ValidationContext) {
     let annotations = metadata.get("annotations").and_then(Value::as_object);
     let size: usize = annotations
         .into_iter()
@@ -171,9 +171,9 @@ fn examine_annotations_size(metadata: &Map<String, Value>, findings: &mut Findin
         .map(|(key, value)| key.len() + value.as_str().map_or(0, str::len))
         .sum();
     if size > MAX_ANNOTATIONS_BYTES {
-        findings.within(Step::Field("annotations".into()), |findings| {
+        ctx.within(Step::Field("annotations".into()), |ctx| {
             let message = format!("must have at most {MAX_ANNOTATIONS_BYTES} bytes together, not {size}");
-            findings.report(&METADATA, message);
+            ctx.report(&METADATA, message);
         });
     }
 }

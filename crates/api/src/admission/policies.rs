@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
-use super::{Findings, Status, admit_ours, protections::Role, prune, rules};
+use super::{Status, ValidationContext, admit_crd, protections::Role, prune, rules};
 use crate::{
     backend::TlsVersion,
     diagnostic::Diagnostic,
@@ -14,7 +14,7 @@ use crate::{
     policy::{
         BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy,
     },
-    schema::{Field, Schema, Served, Shape},
+    schema::{Field, Schema, ServedVersion, Shape},
 };
 
 const SECURITY: &str = "apiKeyAuth authorization basicAuth cors csrf extAuth jwt mergeType oidc";
@@ -30,25 +30,25 @@ const PATCH: &str = "jsonPatches priority type";
 
 const TARGETS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 
-/// The schema and reader of a policy kind; none for other kinds.
-pub(super) fn served(kind: Kind) -> Option<&'static Served> {
-    static SERVED: LazyLock<[Served; 5]> = LazyLock::new(|| {
+/// The schema and decoder of a policy kind, or `None` for other kinds.
+pub(super) fn served(kind: Kind) -> Option<&'static ServedVersion> {
+    static SERVED: LazyLock<[ServedVersion; 5]> = LazyLock::new(|| {
         let mut tls = settings(CLIENT_TLS);
         tls.push(Field::of::<Option<TlsVersion>>("minVersion"));
         let mut client = settings(CLIENT_TRAFFIC);
-        client.push(Field::optionally("tls", Schema::object(tls, &[])));
+        client.push(Field::with_schema("tls", Schema::object(tls, &[])));
         [
-            with(Served::of::<SecurityPolicy>(Kind::SecurityPolicy, "v1alpha1"), settings(SECURITY)),
-            with(Served::of::<ClientTrafficPolicy>(Kind::ClientTrafficPolicy, "v1alpha1"), client),
+            with(ServedVersion::of::<SecurityPolicy>(Kind::SecurityPolicy, "v1alpha1"), settings(SECURITY)),
+            with(ServedVersion::of::<ClientTrafficPolicy>(Kind::ClientTrafficPolicy, "v1alpha1"), client),
             with(
-                Served::of::<BackendTrafficPolicy>(Kind::BackendTrafficPolicy, "v1alpha1"),
+                ServedVersion::of::<BackendTrafficPolicy>(Kind::BackendTrafficPolicy, "v1alpha1"),
                 settings(BACKEND_TRAFFIC),
             ),
             with(
-                Served::of::<EnvoyExtensionPolicy>(Kind::EnvoyExtensionPolicy, "v1alpha1"),
+                ServedVersion::of::<EnvoyExtensionPolicy>(Kind::EnvoyExtensionPolicy, "v1alpha1"),
                 settings(EXTENSION),
             ),
-            with(Served::of::<EnvoyPatchPolicy>(Kind::EnvoyPatchPolicy, "v1alpha1"), settings(PATCH)),
+            with(ServedVersion::of::<EnvoyPatchPolicy>(Kind::EnvoyPatchPolicy, "v1alpha1"), settings(PATCH)),
         ]
     });
     kind.is_envoy_gateway_policy().then(|| SERVED.iter().find(|served| served.kind == kind))?
@@ -58,7 +58,7 @@ fn settings(names: &'static str) -> Vec<Field> {
     names.split_whitespace().map(Field::of::<Option<Value>>).collect()
 }
 
-fn with(mut served: Served, settings: Vec<Field>) -> Served {
+fn with(mut served: ServedVersion, settings: Vec<Field>) -> ServedVersion {
     if let Some(Shape::Object(fields)) = served.schema.field_mut(&["spec"]).map(|spec| &mut spec.schema.shape)
     {
         fields.extend(settings);
@@ -68,21 +68,21 @@ fn with(mut served: Served, settings: Vec<Field>) -> Served {
 
 /// Admits a policy. One that protects nothing has no effect whether or not it is valid, so its errors are warnings.
 pub(super) fn admit(
-    served: &Served,
+    served: &ServedVersion,
     status: Status,
     fields: Map<String, Value>,
-    findings: &mut Findings,
+    ctx: &mut ValidationContext,
 ) -> Option<Object> {
-    findings.role = if protects(served, &fields) { Role::ProtectingPolicy } else { Role::Other };
-    let object = admit_ours(served.kind, served, status, fields, findings);
+    ctx.role = if protects(served, &fields) { Role::ProtectingPolicy } else { Role::Other };
+    let object = admit_crd(served.kind, served, status, fields, ctx);
     if let Some(spec) = object.as_ref().and_then(Object::policy)
         && spec.references().next().is_none()
         && spec.target_selectors.is_empty()
     {
         let message = format!("one of {} is required", TARGETS.join(", "));
-        findings.push(Diagnostic::new(&rules::REQUIRED_TOGETHER, FieldPath::of("spec"), message));
+        ctx.push(Diagnostic::new(&rules::REQUIRED_TOGETHER, FieldPath::of("spec"), message));
     }
-    if findings.role == Role::ProtectingPolicy {
+    if ctx.role == Role::ProtectingPolicy {
         return object;
     }
     let as_warning = |found: Diagnostic| match found.is_error() {
@@ -91,22 +91,22 @@ pub(super) fn admit(
         }
         false => found,
     };
-    let found = std::mem::take(findings).found.into_vec();
-    findings.found.extend(found.into_iter().map(as_warning));
+    let found = std::mem::take(ctx).diagnostics.into_vec();
+    ctx.diagnostics.extend(found.into_iter().map(as_warning));
     object
 }
 
-/// Whether a policy, as it is written, holds a protection or a mistake that could hide one.
-pub(super) fn protects(served: &Served, fields: &Map<String, Value>) -> bool {
+/// Whether a policy, as written, contains a protection or a mistake that could hide one.
+pub(super) fn protects(served: &ServedVersion, fields: &Map<String, Value>) -> bool {
     if served.kind != Kind::ClientTrafficPolicy {
         return served.kind.can_protect();
     }
     let mut value = Value::Object(fields.clone());
-    let mut findings = Findings::default();
-    prune::prune(&served.schema, &mut value, &mut findings);
+    let mut ctx = ValidationContext::default();
+    prune::prune(&served.schema, &mut value, &mut ctx);
     let at = |pointer| value.pointer(pointer).filter(|value| !value.is_null());
     let is_low = |version: &Value| matches!(version.as_str(), Some("Auto" | "1.0" | "1.1" | "1.2"));
-    findings.refuse()
+    ctx.has_error()
         || ["/spec", "/spec/tls"].into_iter().filter_map(at).any(|block| !block.is_object())
         || at("/spec/tls/clientValidation").is_some()
         || at("/spec/tls/minVersion").is_some_and(|version| !is_low(version))

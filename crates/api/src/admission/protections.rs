@@ -30,7 +30,7 @@ const PROTECTING_FILTERS: [&str; 2] = ["externalAuth", "extensionRef"];
 /// Fields that say which requests a route takes.
 const ROUTE_SCOPE: [&str; 3] = ["parentRefs", "hostnames", "matches"];
 
-/// What an object is to the traffic that it covers.
+/// An object's role in protecting the traffic that it covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Role {
     #[default]
@@ -55,11 +55,11 @@ impl Role {
 
 /// An unknown field.
 pub(super) struct UnknownField<'a> {
-    /// The object that has it.
+    /// The path of the object that has it.
     pub(super) parent: &'a FieldPath,
     pub(super) name: &'a str,
-    /// The field of that object that its name is nearest to.
-    pub(super) meant: Option<&'a str>,
+    /// The closest known field of that object.
+    pub(super) intended: Option<&'a str>,
     pub(super) value: &'a Value,
 }
 
@@ -74,13 +74,13 @@ impl UnknownField<'_> {
         }
         let is_inside =
             role == Role::ProtectingPolicy && !steps.is_empty() || steps.iter().any(|step| is(step, &BLOCKS));
-        let is_near = match self.meant {
-            Some(meant) => FIELDS.contains(&meant),
+        let is_near = match self.intended {
+            Some(intended) => FIELDS.contains(&intended),
             None => nearest_within(1, self.name, FIELDS.into_iter()).is_some(),
         };
         let is_scope =
-            |meant| ROUTE_SCOPE.contains(&meant) || steps.iter().any(|step| is(step, &ROUTE_SCOPE));
-        let changes_scope = role == Role::ProtectedRoute && self.meant.is_some_and(is_scope);
+            |intended| ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is(step, &ROUTE_SCOPE));
+        let changes_scope = role == Role::ProtectedRoute && self.intended.is_some_and(is_scope);
         is_inside || is_near || changes_scope || holds(self.value, &FIELDS)
     }
 }
@@ -101,7 +101,7 @@ mod tests {
 
     use crate::{admit, kind::Kind};
 
-    fn findings(kind: Kind, spec: &Value) -> Vec<String> {
+    fn diagnostics(kind: Kind, spec: &Value) -> Vec<String> {
         let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": {"name": "x"}, "spec": spec});
         admit(object).diagnostics.iter().map(|found| format!("{} {}", found.rule.code, found.path)).collect()
     }
@@ -156,7 +156,7 @@ mod tests {
             ((Kind::SecurityPolicy, json!({"jwt": {}})), "PC0251 spec"),
             ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0202 spec"),
         ] {
-            assert_eq!(findings(kind, &spec), [expected], "{kind} {spec}");
+            assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Removing what a schema does not know.
+//! Prunes the fields that a schema does not define.
 
 use serde_json::{Map, Value};
 
 use super::{
-    Findings,
+    ValidationContext,
     protections::UnknownField,
     rules::{UNKNOWN_FIELD, UNKNOWN_FIELD_IN_PROTECTION},
 };
@@ -34,30 +34,30 @@ const METADATA: [&str; 15] = [
 ];
 
 /// Removes unknown fields, with a diagnostic each.
-pub(super) fn prune(schema: &Schema, value: &mut Value, findings: &mut Findings) {
+pub(super) fn prune(schema: &Schema, value: &mut Value, ctx: &mut ValidationContext) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {
             let names: Vec<_> = fields.iter().map(|field| field.name).collect();
-            remove_unknown(&names, values, findings);
+            remove_unknown(&names, values, ctx);
             for field in fields {
                 if let Some(value) = values.get_mut(field.name) {
-                    findings.within(field.step.clone(), |findings| {
-                        prune(&field.schema, value, findings);
+                    ctx.within(field.step.clone(), |ctx| {
+                        prune(&field.schema, value, ctx);
                     });
                 }
             }
         }
-        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA, values, findings),
+        (Shape::Metadata, Value::Object(values)) => remove_unknown(&METADATA, values, ctx),
         (Shape::Map { values: schema, .. }, Value::Object(entries)) => {
             for (key, value) in entries {
-                findings.within(Step::Key(key.as_str().into()), |findings| {
-                    prune(schema, value, findings);
+                ctx.within(Step::Key(key.as_str().into()), |ctx| {
+                    prune(schema, value, ctx);
                 });
             }
         }
         (Shape::List(list), Value::Array(items)) => {
             for (index, item) in items.iter_mut().enumerate() {
-                findings.within(Step::Index(index), |findings| prune(&list.items, item, findings));
+                ctx.within(Step::Index(index), |ctx| prune(&list.items, item, ctx));
             }
         }
         _ => {}
@@ -68,34 +68,38 @@ pub(super) fn prune(schema: &Schema, value: &mut Value, findings: &mut Findings)
 pub(super) fn remove_unknown(
     names: &[&'static str],
     values: &mut Map<String, Value>,
-    findings: &mut Findings,
+    ctx: &mut ValidationContext,
 ) {
     let unknown: Vec<String> =
         values.keys().filter(|name| !names.contains(&name.as_str())).cloned().collect();
     for name in unknown {
         let value = values.remove(&name).unwrap_or_default();
-        let meant = nearest(&name, names.iter().copied());
-        let field = UnknownField { parent: &findings.path, name: &name, meant, value: &value };
-        let is_error = field.could_hide_protection(findings.role);
-        report(if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD }, &name, meant, findings);
+        let intended = nearest(&name, names.iter().copied());
+        let field = UnknownField { parent: &ctx.path, name: &name, intended, value: &value };
+        let is_error = field.could_hide_protection(ctx.role);
+        report(if is_error { &UNKNOWN_FIELD_IN_PROTECTION } else { &UNKNOWN_FIELD }, &name, intended, ctx);
     }
 }
 
-/// Warns of one unknown field.
-pub(super) fn report_unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>, findings: &mut Findings) {
-    report(&UNKNOWN_FIELD, name, nearest(name, known), findings);
+/// Warns about one unknown field.
+pub(super) fn report_unknown<'a>(
+    name: &str,
+    known: impl Iterator<Item = &'a str>,
+    ctx: &mut ValidationContext,
+) {
+    report(&UNKNOWN_FIELD, name, nearest(name, known), ctx);
 }
 
-fn report(rule: &'static Rule, name: &str, meant: Option<&str>, findings: &mut Findings) {
-    let path = findings.path.field(name);
+fn report(rule: &'static Rule, name: &str, intended: Option<&str>, ctx: &mut ValidationContext) {
+    let path = ctx.path.field(name);
     let diagnostic = Diagnostic::new(rule, path, format!("unknown field {name}"));
-    findings.push(match meant {
-        Some(meant) => diagnostic.with_hint(format!("did you mean {meant}?")),
+    ctx.push(match intended {
+        Some(intended) => diagnostic.with_hint(format!("did you mean {intended}?")),
         None => diagnostic,
     });
 }
 
-/// Removes nulls, which stand for absent fields; those that have a default are left for it.
+/// Removes nulls, which mean absent fields. Those with a default are left for defaulting.
 pub(super) fn prune_nulls(schema: &Schema, value: &mut Value) {
     match (&schema.shape, value) {
         (Shape::Object(fields), Value::Object(values)) => {

@@ -1,4 +1,4 @@
-//! The rules of admission that are not particular to one field.
+//! The admission rules that are not specific to one field.
 
 use crate::diagnostic::{Rule, Severity};
 
@@ -20,13 +20,13 @@ macro_rules! rules {
 }
 
 rules! {
-    /// Neither `apiVersion` nor `kind`, or one of them.
+    /// `apiVersion` or `kind` is missing.
     NO_KIND = "PC0200" Error: "not a Kubernetes object",
         "write apiVersion and kind, as in apiVersion: gateway.networking.k8s.io/v1";
     /// A kind that Portcullis does not read.
     KIND_NOT_READ = "PC0201" Info: "a kind that Portcullis does not read",
         "nothing to do: the object has no effect here";
-    /// A kind that a group of ours does not have, or that has no effect yet.
+    /// A kind in one of our groups that does not exist or has no effect yet.
     KIND_WITHOUT_EFFECT = "PC0202" Warning: "a kind that has no effect",
         "remove the object, or correct its apiVersion and kind";
     /// A version that is not served.
@@ -35,24 +35,24 @@ rules! {
     /// A field that the kind does not have.
     UNKNOWN_FIELD = "PC0204" Warning: "an unknown field",
         "the field has no effect: remove it, or correct its name";
-    /// A field that must be there.
+    /// A required field is missing.
     REQUIRED = "PC0205" Error: "a required field is missing",
         "add the field";
-    /// A value of another type.
+    /// A value of the wrong type.
     WRONG_TYPE = "PC0206" Error: "a value of the wrong type",
         "write the value as the type that the message names";
-    /// A value that is not among those possible.
-    NOT_SUPPORTED = "PC0207" Error: "a value that does not exist",
+    /// A value outside its enumeration.
+    NOT_SUPPORTED = "PC0207" Error: "an unsupported value",
         "use one of the values that the message names";
-    /// A text that does not match its pattern.
-    PATTERN = "PC0208" Error: "a text of the wrong form",
-        "write the value in the form that the message names";
-    /// A text with too few characters.
-    TOO_SHORT = "PC0209" Error: "a text that is too short",
-        "write a longer text, or leave the field out";
-    /// A text with too many characters.
-    TOO_LONG = "PC0210" Error: "a text that is too long",
-        "shorten the text";
+    /// A string that does not match its pattern.
+    PATTERN = "PC0208" Error: "a string with an invalid format",
+        "use the format that the message describes";
+    /// A string that is too short.
+    TOO_SHORT = "PC0209" Error: "a string that is too short",
+        "use a longer string, or omit the field";
+    /// A string that is too long.
+    TOO_LONG = "PC0210" Error: "a string that is too long",
+        "shorten the string";
     /// Too few items.
     TOO_FEW = "PC0211" Error: "too few entries",
         "add an entry";
@@ -62,26 +62,26 @@ rules! {
     /// A number out of its range.
     OUT_OF_RANGE = "PC0213" Error: "a number out of range",
         "use a number within the range that the message names";
-    /// Two entries that may not both be there.
-    DUPLICATE = "PC0214" Error: "an entry occurs twice",
+    /// A duplicate list entry.
+    DUPLICATE = "PC0214" Error: "a duplicate entry",
         "remove one of the entries, or rename it";
-    /// Metadata that no object can have.
-    METADATA = "PC0215" Error: "metadata that no object can have",
+    /// Invalid metadata.
+    METADATA = "PC0215" Error: "invalid metadata",
         "names are lower case letters, digits, - and ., beginning and ending with a letter or digit";
-    /// A namespace where there can be none.
-    CLUSTER_WIDE = "PC0216" Warning: "the kind has no namespaces",
+    /// A namespace on a cluster-scoped kind.
+    CLUSTER_WIDE = "PC0216" Warning: "the kind is cluster-scoped",
         "remove metadata.namespace: it has no effect";
-    /// What passes admission and does not fit its type. It should not happen.
+    /// A value passes validation but cannot be decoded. This should not happen.
     UNREADABLE = "PC0217" Error: "a value that cannot be read",
-        "correct the value; if an API server takes it, please report it";
-    /// A Service, EndpointSlice, Secret or the like that an API server would refuse.
-    CORE_OBJECT = "PC0218" Error: "an object that an API server would refuse",
+        "correct the value; if an API server accepts it, please report it";
+    /// A Service, EndpointSlice, Secret or the like that an API server would reject.
+    CORE_OBJECT = "PC0218" Error: "an object that an API server would reject",
         "correct the field that the message names";
-    /// Endpoints that a cluster would not take.
+    /// Endpoints that a cluster would reject.
     LOOPBACK_ENDPOINT = "PC0219" Info: "a loopback address among endpoints",
-        "nothing to do here: the address is used; a cluster would refuse the EndpointSlice";
-    /// Of several fields at least one must be there.
-    REQUIRED_TOGETHER = "PC0251" Error: "one of several fields must be there",
+        "nothing to do here: the address is used; a cluster would reject the EndpointSlice";
+    /// At least one of several fields is required.
+    REQUIRED_TOGETHER = "PC0251" Error: "one of several fields is required",
         "add one of the fields that the message names";
     /// An unknown field inside a filter, a `tls` block or a protecting policy, or a misspelling of such a field.
     UNKNOWN_FIELD_IN_PROTECTION = "PC0254" Error: "an unknown field that could hide a protection",
@@ -100,10 +100,10 @@ rules! {
         "convert it to a Gateway and HTTPRoutes, for example with ingress2gateway";
 }
 
-/// After these the API server runs no CEL rules.
+/// After any of these errors, the API server skips the CEL rules.
 pub(super) static BLOCKING: &[&Rule] = &[&REQUIRED, &WRONG_TYPE, &NOT_SUPPORTED, &TOO_LONG, &TOO_MANY];
 
-/// Every rule of admission, in the order of their codes.
+/// Every admission rule, sorted by code.
 pub fn all() -> Vec<&'static Rule> {
     use crate::cel::{
         backends, cluster_settings, filters, gateways, grpc, listeners, paths, policies, references, routes,
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_of_admission_and_each_means_one_thing() {
+    fn codes_are_unique_and_in_the_admission_range() {
         let rules = all();
         assert!(rules.iter().all(|rule| rule.code.starts_with("PC02")));
         assert!(rules.windows(2).all(|pair| pair[0].code < pair[1].code));

@@ -1,8 +1,8 @@
-//! What a rejected object covers, as far as it can be read.
+//! Recovers the scope of a rejected object, as far as it is readable.
 //!
-//! Nothing is served from a rejected object. But the requests that it was written for must be refused, not handed to
-//! a broader route or listener, or served without their policy. So its parents, hostnames, matches and targets are
-//! read leniently, and everything that would serve traffic is left out.
+//! Nothing is served from a rejected object. But the requests that it was written for must be denied, rather than
+//! passed to a broader route or listener, or served without their policy. So its parents, hostnames, matches and
+//! targets are parsed leniently, and everything that would serve traffic is dropped.
 
 mod identity;
 mod repair;
@@ -22,17 +22,18 @@ use crate::{
     object::Object,
     policy::TargetSelector,
     references::PolicyTargetRef,
-    schema::{Described, Served, served},
+    schema::{SchemaType, ServedVersion, served},
 };
 pub use identity::substitute_key;
 
-/// Whether a rejected object of this kind still closes something, so that its text is worth keeping.
+/// Whether a rejected object of this kind still blocks traffic, so that its source is worth keeping.
 pub const fn is_salvaged(kind: Kind) -> bool {
     kind.is_route() || kind.can_protect() || matches!(kind, Kind::ListenerSet)
 }
 
-/// The part of a rejected route, ListenerSet or protecting policy of Envoy Gateway that says which traffic it covers.
-/// It has no backends, certificates or settings. None for other kinds, and where not even that much can be read.
+/// The part of a rejected route, ListenerSet or protecting Envoy Gateway policy that says which traffic it covers.
+/// It has no backends, certificates or settings. Returns `None` for other kinds, or if not even that much is
+/// readable.
 pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
     let served = schema_of(key.kind).filter(|_| is_salvaged(key.kind))?;
     let object = repaired(served, written);
@@ -63,11 +64,11 @@ pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Opti
     references.into_iter().filter_map(target).collect()
 }
 
-fn schema_of(kind: Kind) -> Option<&'static Served> {
+fn schema_of(kind: Kind) -> Option<&'static ServedVersion> {
     policies::served(kind).or_else(|| served(kind, kind.versions().first()?))
 }
 
-fn repaired(served: &Served, written: &Value) -> Value {
+fn repaired(served: &ServedVersion, written: &Value) -> Value {
     let mut object = written.clone();
     repair::repair(&served.schema, &mut object);
     prune::prune_nulls(&served.schema, &mut object);
@@ -75,7 +76,7 @@ fn repaired(served: &Served, written: &Value) -> Value {
     object
 }
 
-/// The key, and what precedence and selectors read.
+/// The key, plus the metadata that precedence and selectors use.
 fn metadata(key: &ObjectKey, object: &Value) -> ObjectMeta {
     let mut metadata = ObjectMeta {
         name: Some(key.name.to_string()),
@@ -89,8 +90,8 @@ fn metadata(key: &ObjectKey, object: &Value) -> ObjectMeta {
     metadata
 }
 
-/// A field, if it fits its type.
-fn field<T: Described>(object: &Value, name: &str) -> Option<T> {
+/// A field, if it decodes.
+fn field<T: SchemaType>(object: &Value, name: &str) -> Option<T> {
     T::read(object.get(name)?.clone()).ok()
 }
 
@@ -98,8 +99,8 @@ fn items<'a>(object: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> +
     object.get(name).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// The items of a list that fit their type.
-fn readable<T: Described>(object: &Value, name: &str) -> Vec<Value> {
+/// The items of a list that decode.
+fn readable<T: SchemaType>(object: &Value, name: &str) -> Vec<Value> {
     items(object, name).filter(|item| T::read((*item).clone()).is_ok()).cloned().collect()
 }
 
@@ -108,7 +109,7 @@ fn only(object: &Value, names: &[&str]) -> Value {
     Value::Object(fields.collect())
 }
 
-/// The ports and hostnames that the listeners claim. They take no routes.
+/// Keeps the ports and hostnames that the listeners claim. They accept no routes.
 fn listener_set(spec: &Value) -> Value {
     let mut listeners = Vec::new();
     for (index, written) in items(spec, "listeners").enumerate() {
@@ -122,21 +123,21 @@ fn listener_set(spec: &Value) -> Value {
 }
 
 fn policy(kind: Kind, spec: &Value) -> Value {
-    let references: Vec<Value> = references(kind, spec).iter().filter_map(Described::write).collect();
+    let references: Vec<Value> = references(kind, spec).iter().filter_map(SchemaType::write).collect();
     let selectors: Vec<Value> = items(spec, "targetSelectors").flat_map(|one| selectors(kind, one)).collect();
     json!({"targetRefs": references, "targetSelectors": selectors})
 }
 
-/// The kinds that a reference or selector may mean: all that the policy can target if it names none.
+/// The kinds that a reference or selector may mean. If it names none, all that the policy can target.
 fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
     let text = |name| target.get(name).and_then(Value::as_str);
     match text("kind") {
-        Some(kind) => policy.meant_target(text("group").unwrap_or_default(), kind).into_iter().collect(),
+        Some(kind) => policy.intended_target(text("group").unwrap_or_default(), kind).into_iter().collect(),
         None => policy.target_kinds().to_vec(),
     }
 }
 
-/// A section that cannot be read is left out, so that the whole target is meant.
+/// An unreadable section name is dropped, so that the whole target is covered.
 fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
     let single = spec
         .get("targetRef")
@@ -154,7 +155,7 @@ fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
     references
 }
 
-/// Requirements that cannot be read are left out, so that more is selected and never less.
+/// Unreadable requirements are dropped, so that more is selected and never less.
 fn selectors(policy: Kind, written: &Value) -> Vec<Value> {
     let mut readable = Map::new();
     for name in ["matchLabels", "matchExpressions"] {

@@ -1,4 +1,4 @@
-//! Types, required fields and limits.
+//! Structural validation: types, required fields and limits.
 
 use std::{collections::HashMap, net::IpAddr};
 
@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value};
 
 use super::{
-    Findings,
+    ValidationContext,
     corrections::correction,
     each_child,
     rules::{
@@ -24,58 +24,58 @@ use crate::{
     text::InvalidText,
 };
 
-/// Examines a value and everything below it, the CEL rules excepted.
-pub(super) fn examine(schema: &Schema, value: &Value, findings: &mut Findings) {
+/// Validates a value and its descendants, except for CEL rules.
+pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationContext) {
     match (&schema.shape, value) {
-        (Shape::Object(fields), Value::Object(values)) => require(fields, values, findings),
+        (Shape::Object(fields), Value::Object(values)) => require(fields, values, ctx),
         (Shape::Map { max_properties, .. }, Value::Object(entries)) => {
-            at_most(*max_properties, entries.len(), findings);
+            at_most(*max_properties, entries.len(), ctx);
         }
-        (Shape::List(list), Value::Array(items)) => examine_list(list, items, findings),
-        (Shape::Text(text), Value::String(value)) => examine_text(text, value, findings),
+        (Shape::List(list), Value::Array(items)) => validate_list(list, items, ctx),
+        (Shape::Text(text), Value::String(value)) => validate_text(text, value, ctx),
         (Shape::Integer(limits), Value::Number(_)) => match integer(value) {
-            Some(number) => examine_integer(limits, number, findings),
-            None => mistyped("an integer", value, findings),
+            Some(number) => validate_integer(limits, number, ctx),
+            None => report_wrong_type("an integer", value, ctx),
         },
-        (Shape::IntOrText(patterns), Value::String(text)) => examine_patterns(patterns, text, findings),
+        (Shape::IntOrText(patterns), Value::String(text)) => validate_patterns(patterns, text, ctx),
         (Shape::IntOrText(_), Value::Number(_)) if integer(value).is_some() => {}
         (Shape::Boolean, Value::Bool(_)) | (Shape::Anything | Shape::Metadata, _) => {}
-        (Shape::Object(_) | Shape::Map { .. }, _) => mistyped("an object", value, findings),
-        (Shape::List(_), _) => mistyped("a list", value, findings),
-        (Shape::Text(_), _) => mistyped("a string", value, findings),
-        (Shape::Integer(_), _) => mistyped("an integer", value, findings),
-        (Shape::Boolean, _) => mistyped("true or false", value, findings),
-        (Shape::IntOrText(_), _) => mistyped("an integer or a string", value, findings),
+        (Shape::Object(_) | Shape::Map { .. }, _) => report_wrong_type("an object", value, ctx),
+        (Shape::List(_), _) => report_wrong_type("a list", value, ctx),
+        (Shape::Text(_), _) => report_wrong_type("a string", value, ctx),
+        (Shape::Integer(_), _) => report_wrong_type("an integer", value, ctx),
+        (Shape::Boolean, _) => report_wrong_type("true or false", value, ctx),
+        (Shape::IntOrText(_), _) => report_wrong_type("an integer or a string", value, ctx),
     }
     if schema.address {
-        examine_address(value, findings);
+        validate_address(value, ctx);
     }
-    each_child(schema, value, findings, examine);
+    each_child(schema, value, ctx, validate);
 }
 
-fn require(fields: &[Field], values: &Map<String, Value>, findings: &mut Findings) {
+fn require(fields: &[Field], values: &Map<String, Value>, ctx: &mut ValidationContext) {
     for field in fields {
         if field.required && !values.contains_key(field.name) {
-            let path = findings.path.field(field.name);
+            let path = ctx.path.field(field.name);
             let message = format!("{} is required", field.name);
-            findings.push(Diagnostic::new(&REQUIRED, path, message));
+            ctx.push(Diagnostic::new(&REQUIRED, path, message));
         }
     }
 }
 
-/// Reports a wrong type; of what YAML took for another scalar, how to write it.
-fn mistyped(wanted: &str, value: &Value, findings: &mut Findings) {
-    let message = format!("must be {wanted}, not {}", type_of(value));
-    let diagnostic = Diagnostic::new(&WRONG_TYPE, findings.path.clone(), message);
-    findings.push(match spelling_hint(wanted, value) {
+/// Reports a wrong type, with a hint if YAML parsed the scalar as another type.
+fn report_wrong_type(expected_type: &str, value: &Value, ctx: &mut ValidationContext) {
+    let message = format!("must be {expected_type}, not {}", type_of(value));
+    let diagnostic = Diagnostic::new(&WRONG_TYPE, ctx.path.clone(), message);
+    ctx.push(match spelling_hint(expected_type, value) {
         Some(hint) => diagnostic.with_hint(hint),
         None => diagnostic,
     });
 }
 
-/// How to write what YAML took for another scalar than the one wanted.
-pub(super) fn spelling_hint(wanted: &str, value: &Value) -> Option<String> {
-    match (wanted, value) {
+/// How to write a value that YAML parsed as another type than the expected one.
+pub(super) fn spelling_hint(expected_type: &str, value: &Value) -> Option<String> {
+    match (expected_type, value) {
         ("a string", Value::Number(_) | Value::Bool(_)) => Some(format!("write it in quotes: \"{value}\"")),
         ("an integer", Value::String(text)) if text.parse::<i64>().is_ok() => {
             Some(format!("write it without quotes: {text}"))
@@ -90,41 +90,41 @@ pub(super) fn spelling_hint(wanted: &str, value: &Value) -> Option<String> {
     }
 }
 
-fn at_most(max: Option<usize>, found: usize, findings: &mut Findings) {
+fn at_most(max: Option<usize>, found: usize, ctx: &mut ValidationContext) {
     if let Some(max) = max
         && found > max
     {
-        findings.report(&TOO_MANY, format!("must have at most {max} entries, not {found}"));
+        ctx.report(&TOO_MANY, format!("must have at most {max} entries, not {found}"));
     }
 }
 
-fn examine_list(list: &List, items: &[Value], findings: &mut Findings) {
-    at_most(list.max_items, items.len(), findings);
+fn validate_list(list: &List, items: &[Value], ctx: &mut ValidationContext) {
+    at_most(list.max_items, items.len(), ctx);
     if items.len() < list.min_items {
         let message = match list.min_items {
             1 => "must not be empty".to_owned(),
             min => format!("must have at least {min} entries, not {}", items.len()),
         };
-        findings.report(&TOO_FEW, message);
+        ctx.report(&TOO_FEW, message);
     }
     let identities: Vec<Option<String>> = match list.unique {
         Unique::Nothing => return,
         Unique::Values => items.iter().map(|item| Some(item.to_string())).collect(),
-        // As the API server: beside an item that is no object, duplicates are not looked for.
+        // Like the API server, skip the duplicate check if any item is not an object.
         Unique::By(_) if items.iter().any(|item| !item.is_object() && !item.is_null()) => return,
         Unique::By(keys) => items.iter().map(|item| identity(item, keys)).collect(),
     };
-    report_duplicates(list.unique, &identities, findings);
+    report_duplicates(list.unique, &identities, ctx);
 }
 
-/// What tells an entry of a list from the others: its values of some fields. Nothing where it has none of them.
+/// The key of a list entry: the values of its key fields, or `None` if it has none of them.
 fn identity(item: &Value, keys: &[&str]) -> Option<String> {
     let values: Vec<_> = keys.iter().filter_map(|key| item.get(key)).map(Value::to_string).collect();
     (!values.is_empty()).then(|| values.join(" and "))
 }
 
 /// Reports the second of several equal entries, as the API server does.
-fn report_duplicates(unique: Unique, identities: &[Option<String>], findings: &mut Findings) {
+fn report_duplicates(unique: Unique, identities: &[Option<String>], ctx: &mut ValidationContext) {
     let mut seen: HashMap<&str, u32> = HashMap::new();
     for (index, identity) in identities.iter().enumerate() {
         let Some(identity) = identity else { continue };
@@ -137,19 +137,19 @@ fn report_duplicates(unique: Unique, identities: &[Option<String>], findings: &m
             Unique::By(keys) => format!("{} {identity} occurs twice", keys.join(" and ")),
             Unique::Values | Unique::Nothing => format!("{identity} occurs twice"),
         };
-        findings.within(Step::Index(index), |findings| findings.report(&DUPLICATE, message));
+        ctx.within(Step::Index(index), |ctx| ctx.report(&DUPLICATE, message));
     }
 }
 
-fn examine_text(text: &Text, value: &str, findings: &mut Findings) {
+fn validate_text(text: &Text, value: &str, ctx: &mut ValidationContext) {
     match text.limits.check(value) {
         Ok(()) => {}
-        Err(InvalidText::TooShort { min: 1 }) => findings.report(&TOO_SHORT, "must not be empty"),
-        Err(broken @ InvalidText::TooShort { .. }) => findings.report(&TOO_SHORT, broken.to_string()),
-        Err(broken @ InvalidText::TooLong { .. }) => findings.report(&TOO_LONG, broken.to_string()),
+        Err(InvalidText::TooShort { min: 1 }) => ctx.report(&TOO_SHORT, "must not be empty"),
+        Err(broken @ InvalidText::TooShort { .. }) => ctx.report(&TOO_SHORT, broken.to_string()),
+        Err(broken @ InvalidText::TooLong { .. }) => ctx.report(&TOO_LONG, broken.to_string()),
         Err(broken @ InvalidText::Pattern { .. }) => {
-            let diagnostic = Diagnostic::new(&PATTERN, findings.path.clone(), format!("{value:?} {broken}"));
-            findings.push(match correction(&text.limits, value) {
+            let diagnostic = Diagnostic::new(&PATTERN, ctx.path.clone(), format!("{value:?} {broken}"));
+            ctx.push(match correction(&text.limits, value) {
                 Some(hint) => diagnostic.with_hint(hint),
                 None => diagnostic,
             });
@@ -159,26 +159,26 @@ fn examine_text(text: &Text, value: &str, findings: &mut Findings) {
         && !values.contains(&value)
     {
         let message = format!("must be {}, not {value:?}", one_of(values));
-        let diagnostic = Diagnostic::new(&NOT_SUPPORTED, findings.path.clone(), message);
-        findings.push(match nearest(value, values.iter().copied()) {
-            Some(meant) => diagnostic.with_hint(format!("did you mean {meant}?")),
+        let diagnostic = Diagnostic::new(&NOT_SUPPORTED, ctx.path.clone(), message);
+        ctx.push(match nearest(value, values.iter().copied()) {
+            Some(intended) => diagnostic.with_hint(format!("did you mean {intended}?")),
             None => diagnostic,
         });
     }
     match text.format {
         Some(TextFormat::DateTime) if !is_time(value) => {
-            findings.report(&WRONG_TYPE, "must be a time such as 2026-01-02T03:04:05Z");
+            ctx.report(&WRONG_TYPE, "must be a time such as 2026-01-02T03:04:05Z");
         }
         Some(TextFormat::Byte) if !BASE64.matches(value) => {
-            findings.report(&WRONG_TYPE, "must be bytes in Base64");
+            ctx.report(&WRONG_TYPE, "must be bytes in Base64");
         }
         _ => {}
     }
 }
 
-fn examine_patterns(patterns: &[&'static Pattern], value: &str, findings: &mut Findings) {
+fn validate_patterns(patterns: &[&'static Pattern], value: &str, ctx: &mut ValidationContext) {
     if let Some(broken) = patterns.iter().find(|pattern| !pattern.matches(value)) {
-        findings.report(&PATTERN, format!("{value:?} must be {}", broken.description));
+        ctx.report(&PATTERN, format!("{value:?} must be {}", broken.description));
     }
 }
 
@@ -186,17 +186,17 @@ fn is_time(text: &str) -> bool {
     DATE_TIME.matches(text) && text.parse::<Timestamp>().is_ok()
 }
 
-/// `A, B or C`.
+/// Formats values as `A, B or C`.
 fn one_of<T: ToString>(values: &[T]) -> String {
     let mut texts: Vec<String> = values.iter().map(ToString::to_string).collect();
     let last = texts.pop().unwrap_or_default();
     if texts.is_empty() { last } else { format!("{} or {last}", texts.join(", ")) }
 }
 
-fn examine_integer(limits: &Integer, number: i64, findings: &mut Findings) {
+fn validate_integer(limits: &Integer, number: i64, ctx: &mut ValidationContext) {
     if let Some(values) = &limits.values {
         if !values.contains(&number) {
-            findings.report(&NOT_SUPPORTED, format!("must be {}, not {number}", one_of(values)));
+            ctx.report(&NOT_SUPPORTED, format!("must be {}, not {number}", one_of(values)));
         }
         return;
     }
@@ -204,15 +204,15 @@ fn examine_integer(limits: &Integer, number: i64, findings: &mut Findings) {
         if limits.int32 { (i64::from(i32::MIN), i64::from(i32::MAX)) } else { (i64::MIN, i64::MAX) };
     let (min, max) = (limits.min.unwrap_or(lowest), limits.max.unwrap_or(highest));
     if number < min {
-        findings.report(&OUT_OF_RANGE, format!("must be at least {min}, not {number}"));
+        ctx.report(&OUT_OF_RANGE, format!("must be at least {min}, not {number}"));
     }
     if number > max {
-        findings.report(&OUT_OF_RANGE, format!("must be at most {max}, not {number}"));
+        ctx.report(&OUT_OF_RANGE, format!("must be at most {max}, not {number}"));
     }
 }
 
-/// An address of type IPAddress has an IP address as its value.
-fn examine_address(value: &Value, findings: &mut Findings) {
+/// An address of type IPAddress must have an IP address as its value.
+fn validate_address(value: &Value, ctx: &mut ValidationContext) {
     let address = Node::new(value);
     if address.text_of("type") != "IPAddress" {
         return;
@@ -220,14 +220,14 @@ fn examine_address(value: &Value, findings: &mut Findings) {
     if let Some(value) = value.get("value").and_then(Value::as_str)
         && !is_ip_address(value)
     {
-        findings.within(Step::Field("value".into()), |findings| {
-            findings.report(&PATTERN, format!("{value:?} is not an IP address"));
+        ctx.within(Step::Field("value".into()), |ctx| {
+            ctx.report(&PATTERN, format!("{value:?} is not an IP address"));
         });
     }
 }
 
-/// Whether the API server takes a text for an IP address. It tolerates zeros before the numbers of
-/// an IPv4 address, also of one at the end of an IPv6 address.
+/// Whether the API server accepts a string as an IP address. It tolerates leading zeros in an IPv4 address, even
+/// one embedded in an IPv6 address.
 fn is_ip_address(text: &str) -> bool {
     let (head, tail) = text.split_at(text.rfind(':').map_or(0, |colon| colon + 1));
     let numbers = tail.split('.').map(|number| match number.trim_start_matches('0') {
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_written_as_rfc_3339_has_it() {
+    fn timestamps_follow_rfc_3339() {
         assert!(is_time("2026-01-02T03:04:05Z") && is_time("2026-01-02t03:04:05.5+01:00"));
         for bad in ["2026-01-02", "2026-01-02 03:04:05Z", "2026-13-02T03:04:05Z", "now"] {
             assert!(!is_time(bad), "{bad}");

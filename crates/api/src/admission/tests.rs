@@ -1,17 +1,17 @@
-//! Admission case by case: what is written, and what is found where.
+//! Admission, case by case: each input and the diagnostics that it gets.
 
+mod field_rules;
 mod generated;
-mod rules_of_fields;
 
 use serde_json::{Value, json};
 
 use super::*;
 
-/// `code path` of each finding.
-fn findings(value: Value) -> Vec<String> {
+/// `code path` of each diagnostic.
+fn diagnostics(value: Value) -> Vec<String> {
     let admitted = admit(value);
-    let refused = admitted.diagnostics.iter().any(Diagnostic::is_error);
-    assert_eq!(admitted.object.is_none(), refused, "{:?}", admitted.diagnostics);
+    let rejected = admitted.diagnostics.iter().any(Diagnostic::is_error);
+    assert_eq!(admitted.object.is_none(), rejected, "{:?}", admitted.diagnostics);
     admitted.diagnostics.iter().map(|d| format!("{} {}", d.rule.code, d.path)).collect()
 }
 
@@ -74,7 +74,7 @@ fn missing_mistyped_and_misspelt_values_are_each_reported_where_they_are() {
         {"name": true, "port": 0, "protocol": "HTTP", "hostname": "*"}
     ]));
     assert_eq!(
-        findings(value),
+        diagnostics(value),
         [
             "PC0205 spec.listeners[0].name",
             "PC0206 spec.listeners[0].port",
@@ -100,44 +100,47 @@ fn a_hostname_with_capitals_or_a_port_says_how_to_write_it() {
         let value = route(json!({"hostnames": [hostname]}));
         admit(value).diagnostics.iter().map(|found| found.hint().to_owned()).collect::<Vec<_>>()
     };
-    assert_eq!(hint("Shop.example.com"), ["write it without capitals: shop.example.com"]);
+    assert_eq!(hint("Shop.example.com"), ["write it in lower case: shop.example.com"]);
     assert_eq!(hint("shop.example.com:8080"), ["leave the port out: shop.example.com"]);
     assert_eq!(hint("Shop.example.com:8080"), ["leave the port out: shop.example.com"]);
-    assert_eq!(hint("shop_1.example.com"), ["write the value in the form that the message names"]);
+    assert_eq!(hint("shop_1.example.com"), ["use the format that the message describes"]);
 }
 
 #[test]
 fn cel_rules_run_beside_broken_patterns_but_not_beside_wrong_types() {
     let listeners =
         |name: Value| gateway(json!([{"name": name, "port": 80, "protocol": "TCP", "hostname": "x.test"}]));
-    assert_eq!(findings(listeners(json!("Web"))), ["PC0208 spec.listeners[0].name", "PC0235 spec.listeners"]);
-    assert_eq!(findings(listeners(json!(1))), ["PC0206 spec.listeners[0].name"]);
+    assert_eq!(
+        diagnostics(listeners(json!("Web"))),
+        ["PC0208 spec.listeners[0].name", "PC0235 spec.listeners"]
+    );
+    assert_eq!(diagnostics(listeners(json!(1))), ["PC0206 spec.listeners[0].name"]);
 }
 
 #[test]
 fn cel_rules_see_defaults() {
     let tls = |tls: Value| gateway(json!([{"name": "a", "port": 443, "protocol": "TLS", "tls": tls}]));
-    assert_eq!(findings(tls(json!({"options": {"a": "b"}}))), [""; 0]);
-    assert_eq!(findings(tls(json!({}))), ["PC0234 spec.listeners[0].tls"]);
+    assert_eq!(diagnostics(tls(json!({"options": {"a": "b"}}))), [""; 0]);
+    assert_eq!(diagnostics(tls(json!({}))), ["PC0234 spec.listeners[0].tls"]);
 }
 
 #[test]
 fn listeners_that_differ_in_protocol_alone_pass() {
     let tls = json!({"certificateRefs": [{"name": "c"}]});
     let listener = |name: &str, protocol: &str| json!({"name": name, "port": 443, "protocol": protocol, "hostname": "x.test", "tls": tls});
-    assert_eq!(findings(gateway(json!([listener("a", "HTTPS"), listener("b", "TLS")]))), [""; 0]);
+    assert_eq!(diagnostics(gateway(json!([listener("a", "HTTPS"), listener("b", "TLS")]))), [""; 0]);
     assert_eq!(
-        findings(gateway(json!([listener("a", "HTTPS"), listener("b", "HTTPS")]))),
+        diagnostics(gateway(json!([listener("a", "HTTPS"), listener("b", "HTTPS")]))),
         ["PC0236 spec.listeners"]
     );
 }
 
 #[test]
-fn of_equal_entries_the_second_is_reported() {
+fn the_second_of_two_duplicates_is_reported() {
     let listener = json!({"name": "a", "port": 80, "protocol": "HTTP"});
     let other = json!({"name": "a", "port": 81, "protocol": "HTTP"});
     assert_eq!(
-        findings(gateway(json!([listener, other]))),
+        diagnostics(gateway(json!([listener, other]))),
         ["PC0214 spec.listeners[1]", "PC0236 spec.listeners"]
     );
 }
@@ -153,15 +156,15 @@ fn a_prefix_is_replaced_only_where_one_was_matched() {
             "backendRefs": [{"name": "a", "port": 80}],
         }]}))
     };
-    assert_eq!(findings(rule(json!([{"path": {"value": "/old"}}]))), [""; 0]);
+    assert_eq!(diagnostics(rule(json!([{"path": {"value": "/old"}}]))), [""; 0]);
     assert_eq!(
-        findings(rule(json!([{"path": {"type": "Exact", "value": "/old"}}]))),
+        diagnostics(rule(json!([{"path": {"type": "Exact", "value": "/old"}}]))),
         ["PC0224 spec.rules[0]"]
     );
-    assert_eq!(findings(rule(json!([{}, {}]))), ["PC0224 spec.rules[0]"]);
+    assert_eq!(diagnostics(rule(json!([{}, {}]))), ["PC0224 spec.rules[0]"]);
 }
 
-/// An API server ignores the ends of lines, which tools that write base64 leave.
+/// The API server ignores the line breaks that base64 tools leave.
 #[test]
 fn base64_may_be_broken_into_lines() {
     let broken = json!({
@@ -181,15 +184,15 @@ fn versions_differ_where_their_crds_do() {
     };
     let rule = json!({"backendRefs": [{"name": "a", "port": 443}]});
     let without_names = json!({"rules": [rule, rule]});
-    assert_eq!(findings(tls_route("v1alpha2", without_names.clone())), [""; 0]);
-    assert_eq!(findings(tls_route("v1", without_names)), ["PC0205 spec.hostnames", "PC0212 spec.rules"]);
+    assert_eq!(diagnostics(tls_route("v1alpha2", without_names.clone())), [""; 0]);
+    assert_eq!(diagnostics(tls_route("v1", without_names)), ["PC0205 spec.hostnames", "PC0212 spec.rules"]);
     let address = json!({"hostnames": ["192.0.2.1"], "rules": [rule]});
-    assert_eq!(findings(tls_route("v1", address.clone())), ["PC0244 spec.hostnames"]);
-    assert_eq!(findings(tls_route("v1alpha2", address)), [""; 0]);
-    assert_eq!(findings(tls_route("v2", json!({}))), ["PC0203 apiVersion"]);
+    assert_eq!(diagnostics(tls_route("v1", address.clone())), ["PC0244 spec.hostnames"]);
+    assert_eq!(diagnostics(tls_route("v1alpha2", address)), [""; 0]);
+    assert_eq!(diagnostics(tls_route("v2", json!({}))), ["PC0203 apiVersion"]);
 }
 
-/// `code path: message (hint)` of the only finding about an object of this version and kind, which is not read.
+/// `code path: message (hint)` of the only diagnostic for an object of this unsupported version and kind.
 fn unread(api_version: &str, kind: &str) -> String {
     let admitted = admit(json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}}));
     assert_eq!((admitted.object, admitted.key), (None, None));
@@ -199,7 +202,7 @@ fn unread(api_version: &str, kind: &str) -> String {
 }
 
 #[test]
-fn what_is_not_read_is_told_from_what_is_misspelt() {
+fn unsupported_kinds_are_distinguished_from_typos() {
     let nothing_to_do = "nothing to do: the object has no effect here";
     assert_eq!(
         unread("apps/v1", "Deployment"),
@@ -217,7 +220,7 @@ fn what_is_not_read_is_told_from_what_is_misspelt() {
         unread("v1", "ServiceAccount"),
         format!("PC0201 kind: ServiceAccount of the core group is not read ({nothing_to_do})")
     );
-    // Groups of others have kinds of the same names.
+    // Other projects' groups have kinds with the same names.
     for group in ["networking.istio.io/v1", "gateway.networking.istio.io/v1", "gateway.example.com/v1"] {
         assert!(unread(group, "Gateway").starts_with("PC0201 "), "{group}");
     }
@@ -226,13 +229,13 @@ fn what_is_not_read_is_told_from_what_is_misspelt() {
     assert!(unread("gateway.envoyproxy.io/v1alpha1", "SecurityPolcy").starts_with("PC0247 kind"));
     assert!(unread("gateway.envoy-proxy.io/v1alpha1", "SecurityPolicy").starts_with("PC0247 apiVersion"));
     assert!(unread("nsx.vmware.com/v1alpha1", "SecurityPolicy").starts_with("PC0201 "));
-    assert_eq!(findings(json!({"kind": "Gateway"})), ["PC0200 apiVersion"]);
-    assert_eq!(findings(json!(["Gateway"])), ["PC0200 apiVersion"]);
+    assert_eq!(diagnostics(json!({"kind": "Gateway"})), ["PC0200 apiVersion"]);
+    assert_eq!(diagnostics(json!(["Gateway"])), ["PC0200 apiVersion"]);
 }
 
-/// An API server has no such kind, however near it is to one.
+/// An API server would reject the kind, however close it is to a real one.
 #[test]
-fn what_is_meant_for_the_gateway_api_must_be_one_of_its_kinds() {
+fn an_unknown_gateway_api_kind_is_an_error() {
     let group = "gateway.networking.k8s.io";
     for (api_version, kind, field, hint) in [
         ("gateway.networking.k8s.io/v1", "HTTPRoutes", "kind", "did you mean HTTPRoute?"),
@@ -267,9 +270,8 @@ fn what_is_meant_for_the_gateway_api_must_be_one_of_its_kinds() {
     );
 }
 
-/// A finding names what it can of an object that has no key.
 #[test]
-fn an_object_without_name_or_kind_is_told_as_far_as_it_goes() {
+fn an_object_without_a_key_is_named_as_far_as_possible() {
     let document = |value: Value| admit(value).diagnostics[0].document.as_ref().map(ToString::to_string);
     let version = "gateway.networking.k8s.io/v1";
     let nameless = json!({"apiVersion": version, "kind": "GatewayClass", "spec": {"controllerName": "a/b"}});
@@ -282,49 +284,52 @@ fn an_object_without_name_or_kind_is_told_as_far_as_it_goes() {
 }
 
 #[test]
-fn metadata_is_what_an_api_server_takes() {
+fn metadata_is_validated_like_an_api_server_does() {
     let named = |metadata: Value| {
         json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
             "metadata": metadata, "spec": {"controllerName": "portcullis.dev/gateway-controller"},
         })
     };
-    assert_eq!(findings(named(json!({"name": "a.b-c"}))), [""; 0]);
-    assert_eq!(findings(named(json!({}))), ["PC0205 metadata.name"]);
-    assert_eq!(findings(named(json!({"name": "A"}))), ["PC0215 metadata.name"]);
-    assert_eq!(findings(named(json!({"name": "a", "namespace": "x"}))), ["PC0216 metadata.namespace"]);
+    assert_eq!(diagnostics(named(json!({"name": "a.b-c"}))), [""; 0]);
+    assert_eq!(diagnostics(named(json!({}))), ["PC0205 metadata.name"]);
+    assert_eq!(diagnostics(named(json!({"name": "A"}))), ["PC0215 metadata.name"]);
+    assert_eq!(diagnostics(named(json!({"name": "a", "namespace": "x"}))), ["PC0216 metadata.namespace"]);
     assert_eq!(
-        findings(named(json!({"name": "a", "labels": {"a b": "ok", "c": "not ok"}}))),
+        diagnostics(named(json!({"name": "a", "labels": {"a b": "ok", "c": "not ok"}}))),
         ["PC0215 metadata.labels", "PC0215 metadata.labels"]
     );
-    assert_eq!(findings(named(json!({"name": "a", "labels": {"n": 1}}))), ["PC0206 metadata.labels.n"]);
+    assert_eq!(diagnostics(named(json!({"name": "a", "labels": {"n": 1}}))), ["PC0206 metadata.labels.n"]);
 }
 
 #[test]
-fn an_ip_address_is_one() {
+fn an_address_of_type_ip_address_must_be_an_ip_address() {
     let with_address = |address: Value| {
         let mut value = gateway(json!([{"name": "a", "port": 80, "protocol": "HTTP"}]));
         value["spec"]["addresses"] = json!([address]);
         value
     };
-    assert_eq!(findings(with_address(json!({"value": "192.0.2.1"}))), [""; 0]);
-    assert_eq!(findings(with_address(json!({"value": "2001:db8::1"}))), [""; 0]);
-    assert_eq!(findings(with_address(json!({}))), [""; 0]);
-    assert_eq!(findings(with_address(json!({"value": "gateway.test"}))), ["PC0208 spec.addresses[0].value"]);
-    assert_eq!(findings(with_address(json!({"type": "Hostname", "value": "gateway.test"}))), [""; 0]);
+    assert_eq!(diagnostics(with_address(json!({"value": "192.0.2.1"}))), [""; 0]);
+    assert_eq!(diagnostics(with_address(json!({"value": "2001:db8::1"}))), [""; 0]);
+    assert_eq!(diagnostics(with_address(json!({}))), [""; 0]);
+    assert_eq!(
+        diagnostics(with_address(json!({"value": "gateway.test"}))),
+        ["PC0208 spec.addresses[0].value"]
+    );
+    assert_eq!(diagnostics(with_address(json!({"type": "Hostname", "value": "gateway.test"}))), [""; 0]);
 }
 
 #[test]
-fn services_get_defaults_and_their_ports_are_examined() {
+fn services_get_defaults_and_their_ports_are_validated() {
     let service = |ports: Value| json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "spec": {"ports": ports}});
     let Some(Object::Service(good)) = admit(service(json!([{"port": 80}]))).object else {
         panic!("a Service")
     };
     let port = &good.spec.as_ref().and_then(|spec| spec.ports.clone()).unwrap_or_default()[0];
     assert_eq!(port.protocol.as_deref(), Some("TCP"));
-    assert_eq!(findings(service(json!([]))), ["PC0205 spec.ports"]);
+    assert_eq!(diagnostics(service(json!([]))), ["PC0205 spec.ports"]);
     assert_eq!(
-        findings(service(json!([{"port": 80}, {"port": 0, "name": "B"}]))),
+        diagnostics(service(json!([{"port": 80}, {"port": 0, "name": "B"}]))),
         ["PC0205 spec.ports[0].name", "PC0218 spec.ports[1].port", "PC0218 spec.ports[1].name"]
     );
     let quoted = admit(service(json!([{"port": "80"}])));
@@ -333,7 +338,7 @@ fn services_get_defaults_and_their_ports_are_examined() {
     let misspelt = admit(service(json!([{"port": 80, "targetport": 8080}])));
     assert_eq!(misspelt.diagnostics[0].hint(), "did you mean targetPort?");
     assert_eq!(
-        findings(service(json!([{"port": 80, "targetport": 8080}]))),
+        diagnostics(service(json!([{"port": 80, "targetport": 8080}]))),
         ["PC0204 spec.ports[0].targetport"]
     );
 }
@@ -347,14 +352,14 @@ fn endpoints_may_be_loopback_addresses_and_must_be_addresses() {
             "endpoints": [{"addresses": addresses}],
         })
     };
-    assert_eq!(findings(slice(json!(["192.0.2.1"]))), [""; 0]);
-    assert_eq!(findings(slice(json!(["127.0.0.1"]))), ["PC0219 endpoints[0].addresses[0]"]);
-    assert_eq!(findings(slice(json!(["::1"]))), ["PC0218 endpoints[0].addresses[0]"]);
-    assert_eq!(findings(slice(json!([]))), ["PC0205 endpoints[0].addresses"]);
+    assert_eq!(diagnostics(slice(json!(["192.0.2.1"]))), [""; 0]);
+    assert_eq!(diagnostics(slice(json!(["127.0.0.1"]))), ["PC0219 endpoints[0].addresses[0]"]);
+    assert_eq!(diagnostics(slice(json!(["::1"]))), ["PC0218 endpoints[0].addresses[0]"]);
+    assert_eq!(diagnostics(slice(json!([]))), ["PC0205 endpoints[0].addresses"]);
 }
 
 #[test]
-fn no_finding_repeats_what_a_secret_holds() {
+fn no_diagnostic_quotes_a_secret() {
     let secret = |fields: Value| {
         let mut value = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}});
         for (name, field) in fields.as_object().expect("fields") {
@@ -383,10 +388,10 @@ fn a_namespace_is_labelled_with_its_name() {
 }
 
 #[test]
-fn a_status_is_kept_only_of_stored_objects() {
+fn a_status_is_kept_only_for_stored_objects() {
     let mut value = gateway(json!([{"name": "a", "port": 80, "protocol": "HTTP"}]));
     value["status"] = json!({"conditions": [{"type": "Accepted"}]});
-    assert_eq!(findings(value.clone()), [""; 0]);
+    assert_eq!(diagnostics(value.clone()), [""; 0]);
     let stored = admit_stored(value.clone());
     assert!(stored.diagnostics.iter().all(Diagnostic::is_error));
     assert_eq!(stored.diagnostics[0].path.to_string(), "status.conditions[0].status");
@@ -398,7 +403,7 @@ fn a_status_is_kept_only_of_stored_objects() {
 }
 
 #[test]
-fn findings_past_the_cap_are_counted_and_still_reject_the_object() {
+fn diagnostics_past_the_cap_are_counted_and_still_reject_the_object() {
     let mut spec = json!({"hostnames": ["not a hostname"]});
     for index in 0..MAX_DIAGNOSTICS_PER_RULE + 4_000 {
         spec[format!("x{index}")] = json!(1);

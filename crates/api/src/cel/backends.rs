@@ -6,8 +6,8 @@ use crate::diagnostic::{Rule, Severity};
 pub(crate) static ENDPOINTS: Rule = Rule {
     code: "PC0245",
     severity: Severity::Error,
-    summary: "a Backend's endpoints are not possible",
-    hint: "give each endpoint one of fqdn, ip and unix, and keep fqdn apart from the others",
+    summary: "a Backend's endpoints are invalid",
+    hint: "give each endpoint one of fqdn, ip and unix, and do not mix fqdn with the others",
 };
 
 pub(crate) static TLS: Rule = Rule {
@@ -54,7 +54,7 @@ static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
 pub(crate) static BACKEND: &[&CelRule] =
     &[&DYNAMIC_WITHOUT_ENDPOINTS, &DYNAMIC_WITHOUT_ENDPOINT_SNI, &ENDPOINT_SNI_HAS_HOSTNAMES];
 
-/// Names are not mixed with addresses and sockets.
+/// FQDN endpoints cannot be mixed with addresses or sockets.
 pub(crate) static FQDN_UNMIXED: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "endpoints by fqdn cannot be mixed with others",
@@ -62,28 +62,28 @@ pub(crate) static FQDN_UNMIXED: CelRule = CelRule {
     holds: |endpoints| endpoints.items().all(|e| e.has("fqdn")) || !endpoints.items().any(|e| e.has("fqdn")),
 };
 
-fn ways(endpoint: Node<'_>) -> usize {
-    ["fqdn", "ip", "unix"].iter().filter(|way| endpoint.has(way)).count()
+fn address_kinds(endpoint: Node<'_>) -> usize {
+    ["fqdn", "ip", "unix"].iter().filter(|field| endpoint.has(field)).count()
 }
 
-static SOME_WAY: CelRule = CelRule {
+static SOME_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint needs one of fqdn, ip and unix",
     upstream: "49a51690",
-    holds: |endpoint| ways(endpoint) > 0,
+    holds: |endpoint| address_kinds(endpoint) > 0,
 };
 
-static ONE_WAY: CelRule = CelRule {
+static ONE_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint has exactly one of fqdn, ip and unix",
     upstream: "679c2a98",
-    holds: |endpoint| ways(endpoint) == 1,
+    holds: |endpoint| address_kinds(endpoint) == 1,
 };
 
 /// The rules of an endpoint.
-pub(crate) static ENDPOINT: &[&CelRule] = &[&SOME_WAY, &ONE_WAY];
+pub(crate) static ENDPOINT: &[&CelRule] = &[&SOME_ADDRESS, &ONE_ADDRESS];
 
-/// The kernel's limit for paths of sockets.
+/// The kernel's limit on socket paths.
 pub(crate) static SOCKET_PATH: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "the path of a socket has at most 108 characters",
@@ -101,21 +101,21 @@ fn has_well_known_ca(tls: Node<'_>) -> bool {
 
 static ONE_CA_SOURCE: CelRule = CelRule {
     rule: &TLS,
-    message: "caCertificateRefs and wellKnownCACertificates cannot go together",
+    message: "caCertificateRefs and wellKnownCACertificates are mutually exclusive",
     upstream: "65c1b111",
     holds: |tls| !(has_ca_refs(tls) && has_well_known_ca(tls)),
 };
 
 static NO_CA_WITHOUT_CHECK: CelRule = CelRule {
     rule: &TLS,
-    message: "insecureSkipVerify has no use for CA certificates",
+    message: "insecureSkipVerify cannot be combined with CA certificates",
     upstream: "aef388bc",
     holds: |tls| !tls.is_set("insecureSkipVerify") || !has_ca_refs(tls) && !has_well_known_ca(tls),
 };
 
 static ONE_SNI: CelRule = CelRule {
     rule: &TLS,
-    message: "sni and autoSNIFromEndpointHostname cannot go together",
+    message: "sni and autoSNIFromEndpointHostname are mutually exclusive",
     upstream: "95570001",
     holds: |tls| !(tls.has("sni") && tls.is_set("autoSNIFromEndpointHostname")),
 };
@@ -127,7 +127,7 @@ pub(super) static CIPHERS_NEED_TLS_1_2: CelRule = CelRule {
     holds: |tls| tls.text_of("minVersion") != "1.3" || !tls.has("ciphers"),
 };
 
-/// The place of a version among all; `Auto` is the lowest minimum and the highest maximum.
+/// The sort order of a TLS version. `Auto` is the lowest minimum and the highest maximum.
 fn rank(version: &str, auto: u8) -> u8 {
     match version {
         "1.0" => 1,

@@ -10,30 +10,30 @@ use crate::diagnostic::{Rule, Severity};
 pub(crate) static TYPE_AND_FIELD: Rule = Rule {
     code: "PC0248",
     severity: Severity::Error,
-    summary: "a type and the fields beside it do not go together",
+    summary: "the fields do not match the type",
     hint: "give the field that belongs to the type, and none that belongs to another",
 };
 
 pub(crate) static BALANCING: Rule = Rule {
     code: "PC0249",
     severity: Severity::Error,
-    summary: "a way of balancing load does not know the setting",
-    hint: "remove the setting, or balance in a way that the message names",
+    summary: "the load balancer type does not support the setting",
+    hint: "remove the setting, or use a load balancer type that the message names",
 };
 
 pub(crate) static DURATIONS: Rule = Rule {
     code: "PC0250",
     severity: Severity::Error,
-    summary: "durations make no sense together",
+    summary: "invalid or inconsistent durations",
     hint: "choose durations as the message says",
 };
 
-/// The rule that a field is there exactly if the type is the one named like it.
+/// Defines the rule that a field is present if and only if the type matches it.
 macro_rules! field_iff_type {
     ($field:literal, $type:literal, $name:ident $hash:literal) => {
         pub(crate) static $name: CelRule = CelRule {
             rule: &$crate::cel::cluster_settings::TYPE_AND_FIELD,
-            message: concat!($field, " goes with type ", $type, " and with no other"),
+            message: concat!($field, " must be set if and only if the type is ", $type),
             upstream: $hash,
             holds: |this| this.has($field) == (this.text_of("type") == $type),
         };
@@ -72,10 +72,10 @@ static GRPC_PROBE: CelRule = CelRule {
     holds: |check| !check.has("grpc") || check.text_of("type") == "GRPC",
 };
 
-/// The rules of probes.
+/// The rules of active health checks.
 pub(crate) static ACTIVE_HEALTH_CHECK: &[&CelRule] = &[&HTTP_PROBE, &TCP_PROBE, &GRPC_PROBE];
 
-/// A body goes with methods that have one.
+/// A request body needs a method that allows one.
 pub(crate) static BODY_NEEDS_METHOD: CelRule = CelRule {
     rule: &FILTERS_INCOMPATIBLE,
     message: "requestBody needs method POST or PUT",
@@ -92,7 +92,7 @@ field_iff_type!("binary", "Binary", BINARY_PAYLOAD "877af26e");
 /// The rules of a payload.
 pub(crate) static PAYLOAD: &[&CelRule] = &[&TEXT_PAYLOAD, &BINARY_PAYLOAD];
 
-/// A log that tells failures tells recoveries, and the other way round.
+/// A log of failures must also log successes, and vice versa.
 pub(crate) static FAILURE_AND_SUCCESS: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "a kind of failure (Failure, FailureSeriesStart) needs a kind of success (Success, \
@@ -106,11 +106,11 @@ pub(crate) static FAILURE_AND_SUCCESS: CelRule = CelRule {
 
 field_iff_type!("file", "File", FILE_SINK "611aea3d");
 
-/// The rules of where a health-check log goes.
+/// The rules of a health check log's sink.
 pub(crate) static HEALTH_CHECK_LOG_SINK: &[&CelRule] = &[&FILE_SINK];
 
-/// CEL's `duration()`, in seconds. It takes what Go takes, which is more than the pattern of these fields does: a sign,
-/// fractions, and more digits.
+/// CEL's `duration()`, in seconds. It accepts Go's syntax, which is more than these fields' pattern does: a sign,
+/// fractions and more digits.
 fn duration(node: Node<'_>) -> Option<f64> {
     const UNITS: [(&str, f64); 8] = [
         ("ns", 1e-9),
@@ -152,13 +152,13 @@ static TIMEOUT_BELOW_INTERVAL: CelRule = CelRule {
     },
 };
 
-/// The rules of HTTP/2's pings.
+/// The rules of HTTP/2 keepalive.
 pub(crate) static HTTP2_KEEPALIVE: &[&CelRule] = &[&TIMEOUT_BELOW_INTERVAL];
 
-/// Reports come at some time.
+/// The reporting period must be positive.
 pub(crate) static PERIOD_ABOVE_ZERO: CelRule = CelRule {
     rule: &DURATIONS,
-    message: "reportingPeriod must be longer than nothing",
+    message: "reportingPeriod must be greater than 0",
     upstream: "817362c4",
     holds: |period| duration(period).is_some_and(|period| period > 0.0),
 };
@@ -168,14 +168,14 @@ field_iff_type!("headers", "Headers", HASH_HEADERS "d673f063");
 field_iff_type!("cookie", "Cookie", HASH_COOKIE "d6a68b40");
 field_iff_type!("queryParams", "QueryParams", HASH_QUERY "6944584a");
 
-/// The rules of a hash.
+/// The rules of consistent hashing.
 pub(crate) static CONSISTENT_HASH: &[&CelRule] = &[&HASH_HEADER, &HASH_HEADERS, &HASH_COOKIE, &HASH_QUERY];
 
 field_iff_type!("consistentHash", "ConsistentHash", BALANCER_HASH "445fad74");
 field_iff_type!("backendUtilization", "BackendUtilization", BALANCER_UTILIZATION "7d237bda");
 field_iff_type!("dynamicModule", "DynamicModule", BALANCER_MODULE "bde50269");
 
-/// A rule that a field, or one of zoneAware, is absent from load balancers of some types.
+/// Defines the rule that a field, or a field of zoneAware, is not allowed with some load balancer types.
 macro_rules! not_with_type {
     ($name:ident $hash:literal, $message:literal, $types:expr, $has:expr) => {
         static $name: CelRule = CelRule {
@@ -197,23 +197,23 @@ fn zone_aware_has(balancer: Node<'_>, field: &str) -> bool {
 not_with_type!(SLOW_START "54088a1d",
     "slowStart works with types RoundRobin, LeastRequest and BackendUtilization only",
     &["Random", "ConsistentHash", "DynamicModule"], |balancer| balancer.has("slowStart"));
-not_with_type!(LOCAL_HASH "4ba82ea5", "type ConsistentHash knows weightedZones, not preferLocal",
+not_with_type!(LOCAL_HASH "4ba82ea5", "type ConsistentHash supports weightedZones but not preferLocal",
     &["ConsistentHash"], |balancer| zone_aware_has(balancer, "preferLocal"));
-not_with_type!(LOCAL_UTILIZATION "ad2d1b61", "type BackendUtilization knows weightedZones, not preferLocal",
+not_with_type!(LOCAL_UTILIZATION "ad2d1b61", "type BackendUtilization supports weightedZones but not preferLocal",
     &["BackendUtilization"], |balancer| zone_aware_has(balancer, "preferLocal"));
-not_with_type!(MODULE_ZONES "3c498ef7", "type DynamicModule knows no zoneAware",
+not_with_type!(MODULE_ZONES "3c498ef7", "type DynamicModule does not support zoneAware",
     &["DynamicModule"], |balancer| balancer.has("zoneAware"));
-not_with_type!(MODULE_OVERRIDE "9e27b83f", "type DynamicModule knows no endpointOverride",
+not_with_type!(MODULE_OVERRIDE "9e27b83f", "type DynamicModule does not support endpointOverride",
     &["DynamicModule"], |balancer| balancer.has("endpointOverride"));
 
 static ONE_ZONE_RULE: CelRule = CelRule {
     rule: &BALANCING,
-    message: "preferLocal and weightedZones cannot go together",
+    message: "preferLocal and weightedZones are mutually exclusive",
     upstream: "27054b1e",
     holds: |balancer| !(zone_aware_has(balancer, "preferLocal") && zone_aware_has(balancer, "weightedZones")),
 };
 
-/// The rules of how endpoints are chosen.
+/// The rules of a load balancer.
 pub(crate) static LOAD_BALANCER: &[&CelRule] = &[
     &BALANCER_HASH,
     &BALANCER_UTILIZATION,

@@ -1,4 +1,4 @@
-//! Rules about EnvoyProxies, telemetry excepted.
+//! Rules about EnvoyProxies, except for telemetry.
 
 use super::{
     CelRule,
@@ -12,12 +12,12 @@ use crate::{
     patterns::{IMAGE, IMAGE_REPOSITORY, IPV4},
 };
 
-/// A rule that two fields are not both there.
+/// Defines the rule that two fields are mutually exclusive.
 macro_rules! not_both {
     ($name:ident $hash:literal, $one:literal, $other:literal) => {
         pub(crate) static $name: CelRule = CelRule {
             rule: &$crate::cel::filters::FILTERS_INCOMPATIBLE,
-            message: concat!($one, " and ", $other, " cannot go together"),
+            message: concat!($one, " and ", $other, " are mutually exclusive"),
             upstream: $hash,
             holds: |this| !(this.has($one) && this.has($other)),
         };
@@ -29,7 +29,7 @@ not_both!(ONE_LUA_VALIDATION "fb9142f9", "luaValidation", "lua");
 
 static MERGED_GATEWAYS_OR_BACKENDS: CelRule = CelRule {
     rule: &FILTERS_INCOMPATIBLE,
-    message: "mergeGateways and mergeBackends cannot go together",
+    message: "mergeGateways and mergeBackends are mutually exclusive",
     upstream: "709d68d9",
     holds: |spec| !(spec.is_set("mergeGateways") && spec.has("mergeBackends")),
 };
@@ -37,7 +37,7 @@ static MERGED_GATEWAYS_OR_BACKENDS: CelRule = CelRule {
 /// The rules of a whole EnvoyProxy.
 pub(crate) static ENVOY_PROXY: &[&CelRule] = &[&ONE_LUA_VALIDATION, &MERGED_GATEWAYS_OR_BACKENDS];
 
-/// The rules of TLS towards backends.
+/// The rules of upstream TLS.
 pub(crate) static BACKEND_TLS: &[&CelRule] = &[&CIPHERS_NEED_TLS_1_2, &VERSIONS_ORDERED];
 
 static BOOTSTRAP_OF_TYPE: CelRule = CelRule {
@@ -69,25 +69,25 @@ static NO_LOCAL_MODULE: CelRule = CelRule {
     holds: |source| source.text_of("type") != "Remote" || !source.has("local"),
 };
 
-/// The rules of where a dynamic module comes from.
+/// The rules of a dynamic module's source.
 pub(crate) static MODULE_SOURCE: &[&CelRule] = &[&REMOTE_MODULE, &LOCAL_MODULE, &NO_LOCAL_MODULE];
 
-static SOME_PLACE: CelRule = CelRule {
+static SOME_POSITION: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of before and after must be given",
     upstream: "f4206669",
     holds: |position| position.has("before") || position.has("after"),
 };
 
-static ONE_PLACE: CelRule = CelRule {
+static ONE_POSITION: CelRule = CelRule {
     rule: &FILTERS_INCOMPATIBLE,
     message: "exactly one of before and after can be given",
     upstream: "c4ac2704",
     holds: |position| position.has("before") != position.has("after"),
 };
 
-/// The rules of a filter's place.
-pub(crate) static FILTER_POSITION: &[&CelRule] = &[&SOME_PLACE, &ONE_PLACE];
+/// The rules of a filter's position.
+pub(crate) static FILTER_POSITION: &[&CelRule] = &[&SOME_POSITION, &ONE_POSITION];
 
 static MAX_MIND: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
@@ -96,7 +96,7 @@ static MAX_MIND: CelRule = CelRule {
     holds: |provider| provider.text_of("type") != "MaxMind" || provider.has("maxMind"),
 };
 
-/// The rules of where locations come from.
+/// The rules of a GeoIP provider.
 pub(crate) static GEO_IP_PROVIDER: &[&CelRule] = &[&MAX_MIND];
 
 static SOME_DATABASE: CelRule = CelRule {
@@ -120,7 +120,7 @@ static SANDBOX_NEEDS_STRICT: CelRule = CelRule {
     holds: |lua| !lua.has("strictValidation") || matches!(lua.text_of("validationType"), "" | "Strict"),
 };
 
-/// Entries say something.
+/// No entry may be blank.
 pub(crate) static NO_BLANK_ENVIRONMENT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be blank",
@@ -142,7 +142,7 @@ static NO_ROOT: CelRule = CelRule {
     holds: |paths| paths.items().all(|path| path.text().is_empty() || path.text().contains(|c| c != '/')),
 };
 
-/// The rules of the paths that scripts may touch.
+/// The rules of the paths that scripts may access.
 pub(crate) static SANDBOX_PATHS: &[&CelRule] = &[&NO_BLANK_PATH, &NO_ROOT];
 
 /// The rules of Lua.
@@ -151,7 +151,7 @@ pub(crate) static LUA: &[&CelRule] = &[&SANDBOX_NEEDS_STRICT];
 not_both!(ONE_WORKLOAD "8744b359", "envoyDeployment", "envoyDaemonSet");
 not_both!(DAEMON_SETS_DO_NOT_SCALE "e4710062", "envoyHpa", "envoyDaemonSet");
 
-/// The rules of what is made in a cluster.
+/// The rules of the Kubernetes provider.
 pub(crate) static KUBERNETES: &[&CelRule] = &[&ONE_WORKLOAD, &DAEMON_SETS_DO_NOT_SCALE];
 
 not_both!(ONE_IMAGE "92b034e9", "image", "imageRepository");
@@ -159,7 +159,7 @@ not_both!(ONE_IMAGE "92b034e9", "image", "imageRepository");
 /// The rules of a container.
 pub(crate) static CONTAINER: &[&CelRule] = &[&ONE_IMAGE];
 
-/// An image by name, perhaps with tag and digest.
+/// An image name, with an optional tag and digest.
 pub(crate) static IMAGE_NAME: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an image such as registry/name:tag",
@@ -191,7 +191,7 @@ fn replicas(scaling: Node<'_>, field: &str) -> i64 {
 /// The rules of scaling.
 pub(crate) static SCALING: &[&CelRule] = &[&REPLICAS_ORDERED];
 
-/// There is no scaling to nothing.
+/// Scaling to zero is not allowed.
 pub(crate) static SOME_REPLICA: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "must be greater than 0",
@@ -209,7 +209,7 @@ static ONE_BUDGET: CelRule = CelRule {
 /// The rules of a disruption budget.
 pub(crate) static DISRUPTION_BUDGET: &[&CelRule] = &[&ONE_BUDGET];
 
-macro_rules! load_balancers_alone {
+macro_rules! load_balancer_only {
     ($($name:ident $hash:literal, $field:literal;)+) => {
         $(static $name: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
@@ -220,7 +220,7 @@ macro_rules! load_balancers_alone {
     };
 }
 
-load_balancers_alone! {
+load_balancer_only! {
     NODE_PORTS "917cd541", "allocateLoadBalancerNodePorts";
     SOURCE_RANGES "08de3ec8", "loadBalancerSourceRanges";
     STATIC_IP "727e2042", "loadBalancerIP";

@@ -20,39 +20,39 @@ pub(crate) static FIELD_OF_TYPE_MISSING: Rule = Rule {
 pub(crate) static FILTER_REPEATED: Rule = Rule {
     code: "PC0222",
     severity: Severity::Error,
-    summary: "a filter that may occur once occurs twice",
+    summary: "a filter that may occur only once is repeated",
     hint: "merge the filters into one, or distribute them over several rules",
 };
 
 pub(crate) static FILTERS_INCOMPATIBLE: Rule = Rule {
     code: "PC0223",
     severity: Severity::Error,
-    summary: "things that cannot go together",
+    summary: "mutually exclusive settings",
     hint: "keep one of them, or distribute them over several rules",
 };
 
 pub(crate) static PREFIX_NOT_MATCHED: Rule = Rule {
     code: "PC0224",
     severity: Severity::Error,
-    summary: "a prefix is replaced that no match names",
+    summary: "ReplacePrefixMatch without a single prefix match",
     hint: "give the rule exactly one match, of path type PathPrefix, or use ReplaceFullPath",
 };
 
 pub(crate) static MIRROR_SHARE: Rule = Rule {
     code: "PC0232",
     severity: Severity::Error,
-    summary: "the share of mirrored requests makes no sense",
+    summary: "an invalid share of mirrored requests",
     hint: "give either percent, or a fraction whose numerator is at most its denominator",
 };
 
 pub(crate) static CORS_WILDCARD: Rule = Rule {
     code: "PC0233",
     severity: Severity::Error,
-    summary: "a list has * beside other values",
+    summary: "a list combines * with other values",
     hint: "keep * alone, or list the values one by one",
 };
 
-/// The two rules that tie a field to the type named like it.
+/// Defines the two rules that tie a field to its type.
 macro_rules! field_of_type {
     ($field:literal, $type:literal, $other:ident $other_hash:literal, $missing:ident $missing_hash:literal) => {
         pub(crate) static $other: CelRule = CelRule {
@@ -147,7 +147,7 @@ at_most_once!(REWRITE_ONCE, "URLRewrite", "61ed15b8");
 
 static REDIRECT_OR_REWRITE: CelRule = CelRule {
     rule: &FILTERS_INCOMPATIBLE,
-    message: "RequestRedirect and URLRewrite cannot go together",
+    message: "RequestRedirect and URLRewrite are mutually exclusive",
     upstream: "24c3fdad",
     holds: |filters| count(filters, "RequestRedirect") == 0 || count(filters, "URLRewrite") == 0,
 };
@@ -171,7 +171,7 @@ fn count(filters: Node<'_>, filter_type: &str) -> usize {
 
 static REDIRECT_WITHOUT_BACKENDS: CelRule = CelRule {
     rule: &FILTERS_INCOMPATIBLE,
-    message: "a rule that redirects has no use for backendRefs",
+    message: "a rule that redirects must not have backendRefs",
     upstream: "80d5779a",
     holds: |rule| {
         rule.size_of("backendRefs") == 0
@@ -220,8 +220,8 @@ pub(crate) static HTTP_RULE: &[&CelRule] = &[
     &BACKEND_REWRITE_PREFIX,
 ];
 
-/// Whether exactly one filter replaces the prefix. The CRDs say `exists_one`, so two such filters
-/// (which another rule forbids) are none.
+/// Whether exactly one filter replaces the prefix. The CRDs say `exists_one`, so two such filters (which another
+/// rule forbids) count as none.
 fn replaces_prefix(rule: Node<'_>, field: &str) -> bool {
     let replacing = rule.items_of("filters").filter(|filter| {
         let path = filter.get(field).and_then(|filter| filter.get("path"));
@@ -246,12 +246,12 @@ fn matches_one_prefix(rule: Node<'_>) -> bool {
 /// Either a percentage or a fraction.
 pub(crate) static PERCENT_OR_FRACTION: CelRule = CelRule {
     rule: &MIRROR_SHARE,
-    message: "percent and fraction cannot go together",
+    message: "percent and fraction are mutually exclusive",
     upstream: "2179202e",
     holds: |mirror| !(mirror.has("percent") && mirror.has("fraction")),
 };
 
-/// No more than the whole.
+/// A fraction cannot exceed 1.
 pub(crate) static FRACTION_AT_MOST_ONE: CelRule = CelRule {
     rule: &MIRROR_SHARE,
     message: "numerator must not be greater than denominator",
@@ -259,7 +259,7 @@ pub(crate) static FRACTION_AT_MOST_ONE: CelRule = CelRule {
     holds: |fraction| fraction.integer_of("numerator") <= fraction.integer_of("denominator"),
 };
 
-/// `*` stands alone, in any of the lists of the CORS filter.
+/// In each list of the CORS filter, `*` must be the only entry.
 pub(crate) static WILDCARD_ALONE: CelRule = CelRule {
     rule: &CORS_WILDCARD,
     message: "* must stand alone",
@@ -267,7 +267,7 @@ pub(crate) static WILDCARD_ALONE: CelRule = CelRule {
     holds: |list| list.items().count() <= 1 || !list.items().any(|item| item.text() == "*"),
 };
 
-/// Rules that tie the details of an authorisation service to its protocol.
+/// Defines the rules that tie an authorization service's settings to its protocol.
 macro_rules! field_of_protocol {
     ($field:literal, $protocol:literal, $other:ident $other_hash:literal, $missing:ident $missing_hash:literal) => {
         static $other: CelRule = CelRule {
@@ -288,6 +288,6 @@ macro_rules! field_of_protocol {
 field_of_protocol!("grpc", "GRPC", AUTH_GRPC_TYPE "1add1dca", AUTH_GRPC_FIELD "fbee517e");
 field_of_protocol!("http", "HTTP", AUTH_HTTP_TYPE "e2083e9f", AUTH_HTTP_FIELD "43a774e0");
 
-/// The rules of an authorisation filter.
+/// The rules of an ExternalAuth filter.
 pub(crate) static EXTERNAL_AUTH: &[&CelRule] =
     &[&AUTH_GRPC_FIELD, &AUTH_GRPC_TYPE, &AUTH_HTTP_FIELD, &AUTH_HTTP_TYPE];

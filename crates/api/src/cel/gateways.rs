@@ -1,4 +1,4 @@
-//! Rules about Gateways beside their listeners.
+//! Rules about Gateways, except for their listeners.
 
 use super::{CelRule, all_distinct, node::Node};
 use crate::{
@@ -9,15 +9,15 @@ use crate::{
 pub(crate) static ADDRESS: Rule = Rule {
     code: "PC0238",
     severity: Severity::Error,
-    summary: "a Gateway's address is not possible",
-    hint: "list every address once; hostnames are DNS names, routability is Cluster or has a domain in front",
+    summary: "a Gateway's address is invalid",
+    hint: "list every address once; hostnames are DNS names, routability is Cluster or has a domain prefix",
 };
 
 pub(crate) static INFRASTRUCTURE_KEYS: Rule = Rule {
     code: "PC0239",
     severity: Severity::Error,
-    summary: "a key that labels or annotations cannot have",
-    hint: "a key is a name of up to 63 characters, perhaps after a DNS name and a slash",
+    summary: "an invalid label or annotation key",
+    hint: "a key is a name of up to 63 characters, with an optional DNS prefix and slash",
 };
 
 pub(crate) static FRONTEND_PORTS: Rule = Rule {
@@ -49,20 +49,28 @@ static UNIQUE_HOSTNAMES: CelRule = CelRule {
 /// The rules of a list of addresses.
 pub(crate) static ADDRESSES: &[&CelRule] = &[&UNIQUE_IP_ADDRESSES, &UNIQUE_HOSTNAMES];
 
-fn is_hostname_if_said(address: Node<'_>) -> bool {
+fn is_valid_hostname_address(address: Node<'_>) -> bool {
     address.text_of("type") != "Hostname"
         || address.get("value").is_none_or(|value| HOSTNAME.matches(value.text()))
 }
 
 const HOSTNAME_VALUE: &str = "an address of type Hostname must be a DNS name";
 
-/// An address asked for of type Hostname is a host name, if it has a value.
-pub(crate) static SPEC_HOSTNAME: CelRule =
-    CelRule { rule: &ADDRESS, message: HOSTNAME_VALUE, upstream: "dac2850f", holds: is_hostname_if_said };
+/// A requested address of type Hostname must be a hostname, if it has a value.
+pub(crate) static SPEC_HOSTNAME: CelRule = CelRule {
+    rule: &ADDRESS,
+    message: HOSTNAME_VALUE,
+    upstream: "dac2850f",
+    holds: is_valid_hostname_address,
+};
 
-/// An address in a status of type Hostname is a host name.
-pub(crate) static STATUS_HOSTNAME: CelRule =
-    CelRule { rule: &ADDRESS, message: HOSTNAME_VALUE, upstream: "b3d66a64", holds: is_hostname_if_said };
+/// A status address of type Hostname must be a hostname.
+pub(crate) static STATUS_HOSTNAME: CelRule = CelRule {
+    rule: &ADDRESS,
+    message: HOSTNAME_VALUE,
+    upstream: "b3d66a64",
+    holds: is_valid_hostname_address,
+};
 
 /// Routability is `Cluster` or a path under a domain that is not Kubernetes' own.
 pub(crate) static ROUTABILITY: CelRule = CelRule {
@@ -85,7 +93,7 @@ pub(crate) static ROUTABILITY: CelRule = CelRule {
 
 static KEY_FORM: CelRule = CelRule {
     rule: &INFRASTRUCTURE_KEYS,
-    message: "keys must be a name of up to 63 characters, perhaps after a DNS name and a slash",
+    message: "keys must be a name of up to 63 characters, with an optional DNS prefix and slash",
     upstream: "9d8358ec",
     holds: |map| map.keys().all(|key| LABEL_KEY.matches(key)),
 };
@@ -105,7 +113,7 @@ static KEY_PREFIX_LENGTH: CelRule = CelRule {
 /// The rules of labels and annotations for infrastructure.
 pub(crate) static LABEL_KEYS: &[&CelRule] = &[&KEY_FORM, &KEY_PREFIX_LENGTH];
 
-/// A port has one entry.
+/// Each port has at most one entry.
 pub(crate) static ONE_ENTRY_PER_PORT: CelRule = CelRule {
     rule: &FRONTEND_PORTS,
     message: "ports must be unique",

@@ -9,7 +9,7 @@ use crate::{
 pub(crate) static METHOD_MATCH: Rule = Rule {
     code: "PC0226",
     severity: Severity::Error,
-    summary: "a gRPC method match that no call can fulfil",
+    summary: "a gRPC method match that can never match",
     hint: "name the service (package.Service), the method, or both, without slashes",
 };
 

@@ -13,21 +13,21 @@ pub(crate) static LISTENER_TLS: Rule = Rule {
 pub(crate) static LISTENER_HOSTNAME: Rule = Rule {
     code: "PC0235",
     severity: Severity::Error,
-    summary: "a listener's protocol has no host names",
-    hint: "remove the hostname: TCP and UDP do not transport any",
+    summary: "a listener's protocol does not support hostnames",
+    hint: "remove the hostname: TCP and UDP do not carry one",
 };
 
 pub(crate) static LISTENERS_DISTINCT: Rule = Rule {
     code: "PC0236",
     severity: Severity::Error,
     summary: "two listeners are the same",
-    hint: "give each listener a name of its own, and a port, protocol or hostname of its own",
+    hint: "give each listener a unique name, and a different port, protocol or hostname",
 };
 
 pub(crate) static LISTENER_FILTERS: Rule = Rule {
     code: "PC0237",
     severity: Severity::Error,
-    summary: "a listener's protocol has no filters",
+    summary: "a listener's protocol does not support filters",
     hint: "remove the filters, or set protocol HTTP or HTTPS",
 };
 
@@ -83,8 +83,8 @@ static NAMES_UNIQUE: CelRule = CelRule {
     },
 };
 
-/// No two listeners agree in port, protocol and hostname. The protocol is part of it, so HTTPS
-/// and TLS with one port and hostname pass here.
+/// No two listeners have the same port, protocol and hostname. Since the protocol counts, HTTPS and TLS with the
+/// same port and hostname pass here.
 fn are_distinct(listeners: Node<'_>) -> bool {
     all_distinct(&listeners.items(), |one, other| {
         one.integer_of("port") == other.integer_of("port")
@@ -109,7 +109,7 @@ pub(crate) static GATEWAY_LISTENERS: &[&CelRule] =
 pub(crate) static SET_LISTENERS: &[&CelRule] =
     &[&WITHOUT_TLS, &HTTPS_TERMINATES, &TLS_HAS_MODE, &WITHOUT_HOSTNAME, &NAMES_UNIQUE, &SET_DISTINCT];
 
-/// Filters work on requests. Only Gateways' listeners have this rule.
+/// Filters need an HTTP protocol. Only a Gateway's listeners have this rule.
 pub(crate) static FILTERS_NEED_HTTP: CelRule = CelRule {
     rule: &LISTENER_FILTERS,
     message: "filters need protocol HTTP or HTTPS",
@@ -117,7 +117,7 @@ pub(crate) static FILTERS_NEED_HTTP: CelRule = CelRule {
     holds: |listener| !listener.has("filters") || matches!(protocol(listener), "HTTP" | "HTTPS"),
 };
 
-/// Where TLS ends, there is a certificate, or an option that stands for one.
+/// TLS termination needs a certificate, or an option that provides one.
 pub(crate) static TERMINATION_HAS_CERTIFICATES: CelRule = CelRule {
     rule: &LISTENER_TLS,
     message: "mode Terminate needs certificateRefs or options",

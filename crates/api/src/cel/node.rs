@@ -1,10 +1,10 @@
-//! [`Node`]: JSON as CEL rules look at it.
+//! [`Node`]: the CEL rules' view of a JSON value.
 
 use serde_json::Value;
 
 use crate::schema::integer;
 
-/// A value after defaulting, known to fit the types of its schema.
+/// A value after defaulting, known to have the types of its schema.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Node<'a>(&'a Value);
 
@@ -13,7 +13,7 @@ impl<'a> Node<'a> {
         Self(value)
     }
 
-    /// A field or map entry that is there.
+    /// A field or map entry, unless it is absent or null.
     pub(crate) fn get(self, name: &str) -> Option<Self> {
         self.0.get(name).filter(|value| !value.is_null()).map(Self)
     }
@@ -23,32 +23,32 @@ impl<'a> Node<'a> {
         self.get(name).is_some()
     }
 
-    /// The value itself as text; empty if it is none.
+    /// The value as a string, or empty if it is not one.
     pub(crate) fn text(self) -> &'a str {
         self.0.as_str().unwrap_or_default()
     }
 
-    /// A field as text; absent is empty.
+    /// A field as a string, or empty if it is absent.
     pub(crate) fn text_of(self, name: &str) -> &'a str {
         self.get(name).map(Self::text).unwrap_or_default()
     }
 
-    /// The value itself as integer.
+    /// The value as an integer.
     pub(crate) fn integer(self) -> Option<i64> {
         integer(self.0)
     }
 
-    /// A field as integer.
+    /// A field as an integer.
     pub(crate) fn integer_of(self, name: &str) -> Option<i64> {
         self.get(name).and_then(Self::integer)
     }
 
-    /// A field as boolean; absent is false.
+    /// A field as a boolean, or false if it is absent.
     pub(crate) fn is_set(self, name: &str) -> bool {
         self.get(name).is_some_and(|node| node.0.as_bool() == Some(true))
     }
 
-    /// The items of a list; none of anything else.
+    /// The items of a list. Empty for any other value.
     pub(crate) fn items(self) -> impl Iterator<Item = Self> + Clone {
         self.0.as_array().into_iter().flatten().map(Self)
     }
@@ -65,7 +65,7 @@ impl<'a> Node<'a> {
         map.into_iter().flat_map(|map| map.keys()).map(String::as_str)
     }
 
-    /// CEL's `size` of a field, be it a list or a map; absent is 0.
+    /// CEL's `size` of a list or map field, or 0 if it is absent.
     pub(crate) fn size_of(self, name: &str) -> usize {
         match self.0.get(name) {
             Some(Value::Array(items)) => items.len(),

@@ -6,21 +6,21 @@ use crate::diagnostic::{Rule, Severity};
 pub(crate) static PARENT_REFS: Rule = Rule {
     code: "PC0229",
     severity: Severity::Error,
-    summary: "several parentRefs mean one parent",
+    summary: "several parentRefs refer to the same parent",
     hint: "give each a sectionName or port of its own, or keep only one",
 };
 
 pub(crate) static BACKEND_PORT: Rule = Rule {
     code: "PC0230",
     severity: Severity::Error,
-    summary: "a backend's port is missing or too much",
+    summary: "a backend's port is missing or not allowed",
     hint: "a Service needs the port to send to; an XBackend has it in its own spec",
 };
 
 pub(crate) static TARGET_REFS: Rule = Rule {
     code: "PC0242",
     severity: Severity::Error,
-    summary: "several targetRefs mean one target",
+    summary: "several targetRefs refer to the same target",
     hint: "give each a sectionName of its own, or keep only one",
 };
 
@@ -53,7 +53,7 @@ fn both_or_neither_has_section(one: Node<'_>, other: Node<'_>) -> bool {
 
 static PARENTS_SPECIFIED: CelRule = CelRule {
     rule: &PARENT_REFS,
-    message: "of several references to one parent, either all or none must have a sectionName, \
+    message: "either all or none of the references to the same parent must have a sectionName, \
               and a port",
     upstream: "30e99257",
     holds: |parents| {
@@ -78,7 +78,7 @@ static PARENTS_UNIQUE: CelRule = CelRule {
 /// The rules of a route's parents.
 pub(crate) static PARENTS: &[&CelRule] = &[&PARENTS_SPECIFIED, &PARENTS_UNIQUE];
 
-/// A Service is named with its port.
+/// A reference to a Service needs a port.
 pub(crate) static SERVICE_HAS_PORT: CelRule = CelRule {
     rule: &BACKEND_PORT,
     message: "a reference to a Service needs a port",
@@ -104,7 +104,7 @@ pub(crate) static BACKEND_REF: &[&CelRule] = &[&SERVICE_HAS_PORT, &XBACKEND_HAS_
 
 static TARGETS_SPECIFIED: CelRule = CelRule {
     rule: &TARGET_REFS,
-    message: "of several references to one target, either all or none must have a sectionName",
+    message: "either all or none of the references to the same target must have a sectionName",
     upstream: "04db2332",
     holds: |targets| {
         all_pairs(targets, |one, other| !same_object(one, other) || both_or_neither_has_section(one, other))
@@ -123,7 +123,7 @@ static TARGETS_UNIQUE: CelRule = CelRule {
 /// The rules of a policy's targets.
 pub(crate) static TARGETS: &[&CelRule] = &[&TARGETS_SPECIFIED, &TARGETS_UNIQUE];
 
-/// A ClusterTrustBundle is named without namespace.
+/// A reference to a ClusterTrustBundle has no namespace.
 pub(crate) static TRUST_BUNDLES: CelRule = CelRule {
     rule: &CA_NAMESPACE,
     message: "a reference to a ClusterTrustBundle must not have a namespace",

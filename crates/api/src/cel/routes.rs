@@ -19,7 +19,7 @@ pub(crate) static TOO_MANY_MATCHES: Rule = Rule {
 pub(crate) static RULE_NAME_REPEATED: Rule = Rule {
     code: "PC0228",
     severity: Severity::Error,
-    summary: "two rules of a route have one name",
+    summary: "two rules of a route have the same name",
     hint: "rename one of the rules",
 };
 
@@ -33,8 +33,8 @@ pub(crate) static TIMEOUTS: Rule = Rule {
 pub(crate) static TLS_ROUTE_HOSTNAME: Rule = Rule {
     code: "PC0244",
     severity: Severity::Error,
-    summary: "a hostname that no TLS client names",
-    hint: "use a DNS name, perhaps with *. in front; clients send no server name for addresses",
+    summary: "a hostname that is not a valid TLS server name",
+    hint: "use a DNS name, optionally prefixed with *.; clients send no SNI for IP addresses",
 };
 
 fn at_most_128_matches(rules: Node<'_>) -> bool {
@@ -62,7 +62,7 @@ pub(crate) static RULE_NAMES: CelRule = CelRule {
     },
 };
 
-/// One attempt is part of the request.
+/// The timeout of one attempt cannot exceed that of the request.
 pub(crate) static ATTEMPT_WITHIN_REQUEST: CelRule = CelRule {
     rule: &TIMEOUTS,
     message: "backendRequest must not be longer than request",
@@ -72,7 +72,7 @@ pub(crate) static ATTEMPT_WITHIN_REQUEST: CelRule = CelRule {
         match (duration("request"), duration("backendRequest")) {
             (Ok(time::Duration::ZERO), _) => true,
             (Ok(request), Ok(attempt)) => attempt <= request,
-            _ => true, // absent, or not a duration, which is reported where it stands
+            _ => true, // absent, or invalid and reported at its own field
         }
     },
 };

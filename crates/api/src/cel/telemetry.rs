@@ -55,10 +55,10 @@ field_iff_type!("als", "ALS", ALS_SINK "73b29dab");
 field_iff_type!("file", "File", FILE_SINK "611aea3d");
 field_iff_type!("openTelemetry", "OpenTelemetry", OPEN_TELEMETRY_SINK "f392815b");
 
-/// The rules of where an access log goes.
+/// The rules of an access log sink.
 pub(crate) static ACCESS_LOG_SINK: &[&CelRule] = &[&ALS_SINK, &FILE_SINK, &OPEN_TELEMETRY_SINK];
 
-/// The rules of where metrics go.
+/// The rules of a metric sink.
 pub(crate) static METRIC_SINK: &[&CelRule] = &[&OPEN_TELEMETRY_SINK];
 
 static HTTP_OF_ALS: CelRule = CelRule {
@@ -70,7 +70,7 @@ static HTTP_OF_ALS: CelRule = CelRule {
 
 static LIST_BACKENDS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
-    message: "backendRef is not taken; use backendRefs",
+    message: "backendRef is not supported; use backendRefs",
     upstream: "fa38b29e",
     holds: |sink| !sink.has("backendRef"),
 };
@@ -88,14 +88,14 @@ fn all_backends(sink: Node<'_>, field: &str, allowed: [&str; 2]) -> bool {
 
 static BACKEND_KINDS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
-    message: "backendRefs name objects of kind Service or Backend",
+    message: "backendRefs must name objects of kind Service or Backend",
     upstream: "23dbd48f",
     holds: |sink| all_backends(sink, "kind", ["Service", "Backend"]),
 };
 
 static BACKEND_GROUPS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
-    message: "backendRefs name objects of the core group or of gateway.envoyproxy.io",
+    message: "backendRefs must name objects of the core group or of gateway.envoyproxy.io",
     upstream: "103ac3de",
     holds: |sink| all_backends(sink, "group", ["", "gateway.envoyproxy.io"]),
 };
@@ -109,7 +109,7 @@ static SOME_DESTINATION: CelRule = CelRule {
 
 not_both!(ONE_LIST_OF_ATTRIBUTES "7b88660f", "resources", "resourceAttributes");
 
-/// The rules of Envoy's own access log service.
+/// The rules of Envoy's access log service (ALS).
 pub(crate) static ALS: &[&CelRule] =
     &[&HTTP_OF_ALS, &LIST_BACKENDS, &SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS];
 
@@ -128,7 +128,7 @@ static OPEN_TELEMETRY_TRACES: CelRule = CelRule {
     holds: |provider| !provider.has("openTelemetry") || provider.text_of("type") == "OpenTelemetry",
 };
 
-/// The rules of where traces go.
+/// The rules of a tracing provider.
 pub(crate) static TRACING_PROVIDER: &[&CelRule] =
     &[&SOME_DESTINATION, &LIST_BACKENDS, &BACKEND_KINDS, &BACKEND_GROUPS, &OPEN_TELEMETRY_TRACES];
 
@@ -150,7 +150,7 @@ static SAMPLER_OF_RATIO: CelRule = CelRule {
 /// The rules of a sampler.
 pub(crate) static SAMPLER: &[&CelRule] = &[&SAMPLER_OF_RATIO];
 
-/// A service has a name.
+/// The service name is not empty.
 pub(crate) static SERVICE_NAME: CelRule = CelRule {
     rule: &TOO_SHORT,
     message: "must not be empty",

@@ -1,4 +1,4 @@
-//! Connections to backends: buffers, HTTP/2, keep-alive, PROXY protocol.
+//! Upstream connections: buffers, HTTP/2, keepalive and the PROXY protocol.
 
 use std::sync::Arc;
 
@@ -10,64 +10,64 @@ use crate::{
 };
 
 object! {
-    /// Buffers, and connections made ahead of need.
+    /// Buffer limits and preconnecting.
     #[derive(Eq)]
     pub struct BackendConnection {
-        /// Bytes that a connection buffers, softly.
+        /// The soft limit on a connection's buffers, in bytes.
         pub buffer_limit as "bufferLimit": Option<ByteQuantity>,
-        /// Bytes that the kernel buffers.
+        /// The size of the kernel's socket buffers, in bytes.
         pub socket_buffer_limit as "socketBufferLimit": Option<ByteQuantity>,
-        /// Connections made ahead of need.
+        /// Opens connections before they are needed.
         pub preconnect: Option<Preconnect>,
     }
 }
 
 object! {
-    /// Connections made ahead of need, per hundred that are needed.
+    /// How many connections to keep open, as a percentage of those needed.
     #[derive(Eq)]
     pub struct Preconnect {
-        /// To each endpoint.
+        /// For each endpoint.
         pub per_endpoint_percent as "perEndpointPercent": Option<u32> [.range(100, 300)],
-        /// To the endpoints that would be chosen next.
+        /// For the endpoints that the load balancer would pick next.
         pub predictive_percent as "predictivePercent": Option<u32> [.min(100)],
     }
 }
 
 object! {
-    /// HTTP/2 towards backends.
+    /// Upstream HTTP/2 settings.
     #[derive(Eq)]
     pub struct Http2Settings {
-        /// Pings.
+        /// Keepalive pings.
         pub connection_keepalive as "connectionKeepalive": Option<Http2Keepalive>,
-        /// Bytes that a peer may send at first over a connection.
+        /// The initial flow-control window of a connection, in bytes.
         pub initial_connection_window_size as "initialConnectionWindowSize": Option<ByteQuantity>,
-        /// Bytes that a peer may send at first over a stream.
+        /// The initial flow-control window of a stream, in bytes.
         pub initial_stream_window_size as "initialStreamWindowSize": Option<ByteQuantity>,
-        /// Streams of a connection at once.
+        /// The maximum number of concurrent streams per connection.
         pub max_concurrent_streams as "maxConcurrentStreams": Option<u32> [.range(1, 2_147_483_647)],
-        /// What an invalid message ends: its stream or its connection. The CRD admits any text.
+        /// Whether an invalid message terminates its stream or its connection. The CRD accepts any string.
         pub on_invalid_message as "onInvalidMessage": Option<Arc<str>>,
     }
 }
 
 object! {
-    /// Pings of HTTP/2.
+    /// HTTP/2 keepalive pings.
     #[derive(Eq)]
     pub struct Http2Keepalive {
-        /// After so long without traffic, before the next request is sent.
+        /// The idle time after which a ping precedes the next request.
         pub idle_interval as "idleInterval": Option<Duration>,
-        /// So often.
+        /// The interval between pings.
         pub interval: Option<Duration>,
-        /// A share of the interval, in percent, by which it varies.
+        /// The jitter, as a percentage of the interval.
         pub interval_jitter as "intervalJitter": Option<u32> [.range(0, 100)],
-        /// How long the answer may take.
+        /// The time allowed for the acknowledgement.
         pub timeout: Option<Duration>,
     }
     rules rules::HTTP2_KEEPALIVE
 }
 
 object! {
-    /// Whether backends are told the client's address by the PROXY protocol.
+    /// Sends the client's address to backends with the PROXY protocol.
     #[derive(Eq)]
     pub struct ProxyProtocol {
         /// The protocol's version.
@@ -78,18 +78,18 @@ object! {
 open_enum! {
     /// Versions of the PROXY protocol.
     pub enum ProxyProtocolVersion {
-        /// A line of text.
+        /// The text format.
         V1 = "V1",
-        /// Binary.
+        /// The binary format.
         V2 = "V2",
     }
 }
 
 object! {
-    /// Probes over idle connections, by the kernel.
+    /// TCP keepalive settings.
     #[derive(Eq)]
     pub struct TcpKeepalive {
-        /// Probes without answer after which the connection is dead.
+        /// The number of unanswered probes after which the connection is closed.
         pub probes: Option<i32>,
         /// How long a connection is idle before the first probe.
         pub idle_time as "idleTime": Option<Duration>,

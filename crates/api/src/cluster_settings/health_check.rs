@@ -1,4 +1,4 @@
-//! When an endpoint counts as well: by probing it, and by watching what it answers.
+//! Active health checks and outlier detection (passive health checks).
 
 use std::sync::Arc;
 
@@ -13,84 +13,85 @@ use crate::{
 };
 
 object! {
-    /// When an endpoint counts as well.
+    /// Active and passive health checks.
     #[derive(Eq)]
     pub struct HealthCheck {
-        /// By probes.
+        /// Active health checks.
         pub active: Option<ActiveHealthCheck>,
-        /// By what it answers to requests.
+        /// Outlier detection.
         pub passive: Option<PassiveHealthCheck>,
-        /// Below this share of well endpoints, in percent, all are used.
+        /// The percentage of healthy endpoints below which all endpoints are used.
         pub panic_threshold as "panicThreshold": Option<u32> [.range(0, 100)],
     }
 }
 
 object! {
-    /// Probes.
+    /// Active health checks.
     #[derive(Eq)]
     pub struct ActiveHealthCheck {
-        /// How to probe.
+        /// The probe's protocol.
         pub check_type as "type": ProbeType,
-        /// Probes over HTTP.
+        /// HTTP probe settings.
         pub http: Option<HttpProbe>,
-        /// Probes over TCP.
+        /// TCP probe settings.
         pub tcp: Option<TcpProbe>,
-        /// Probes by gRPC's health protocol.
+        /// gRPC probe settings.
         pub grpc: Option<GrpcProbe>,
-        /// How long an answer may take.
+        /// The time allowed for a response.
         pub timeout: Option<Duration> = json!("1s"),
         /// The time between probes.
         pub interval: Option<Duration> = json!("3s"),
-        /// The most that the first probe is put off.
+        /// The maximum random delay before the first probe.
         pub initial_jitter as "initialJitter": Option<Duration>,
-        /// Failures in a row after which an endpoint is not well.
+        /// The number of consecutive failures after which an endpoint is unhealthy.
         pub unhealthy_threshold as "unhealthyThreshold": Option<u32> [.min(1)] = json!(3),
-        /// Successes in a row after which it is well again.
+        /// The number of consecutive successes after which it is healthy again.
         pub healthy_threshold as "healthyThreshold": Option<u32> [.min(1)] = json!(1),
-        /// Where to probe, if not where requests go.
+        /// Overrides where probes are sent.
         pub overrides: Option<ProbeOverrides>,
-        /// The log of changes.
+        /// The health check event log.
         pub health_check_log as "healthCheckLog": Option<HealthCheckLog>,
     }
     rules rules::ACTIVE_HEALTH_CHECK
 }
 
 open_enum! {
-    /// How to probe.
+    /// The protocol of a probe.
     pub enum ProbeType {
-        /// By a request.
+        /// An HTTP request.
         Http = "HTTP",
-        /// By a connection.
+        /// A TCP connection.
         Tcp = "TCP",
-        /// By gRPC's health protocol.
+        /// The gRPC health checking protocol.
         Grpc = "GRPC",
     }
 }
 
 object! {
-    /// Probes over HTTP.
+    /// HTTP probe settings.
     #[derive(Eq)]
     pub struct HttpProbe {
-        /// The path to ask for.
+        /// The request path.
         pub path: Arc<str> [.lengths(1, 1024)],
         /// The method; `GET` if absent.
         pub method: Option<Arc<str>> [.max_length(16)],
-        /// The host to ask for.
+        /// The `Host` header.
         pub hostname: Option<PreciseHostname>,
-        /// Statuses of a well endpoint; 200 if absent.
+        /// The statuses that count as healthy; 200 if absent.
         pub expected_statuses as "expectedStatuses": Vec<u16> [.range(100, 599).any_format()],
-        /// Statuses that count towards `unhealthyThreshold`; others end the endpoint at once.
+        /// The statuses that count towards `unhealthyThreshold`. Any other failing status marks the endpoint
+        /// unhealthy immediately.
         pub retriable_statuses as "retriableStatuses": Vec<u16> [.range(100, 599).any_format()],
         /// The body to send.
         pub request_body as "requestBody": Option<Payload>,
-        /// What the body of the answer must hold.
+        /// What the response body must contain.
         pub expected_response as "expectedResponse": Option<Payload>,
     }
     rules &[&rules::BODY_NEEDS_METHOD]
 }
 
 object! {
-    /// Probes over TCP.
+    /// TCP probe settings.
     #[derive(Eq)]
     pub struct TcpProbe {
         /// What to send.
@@ -101,10 +102,10 @@ object! {
 }
 
 object! {
-    /// Probes by gRPC's health protocol.
+    /// gRPC probe settings.
     #[derive(Eq)]
     pub struct GrpcProbe {
-        /// The service to ask about; the whole server if absent.
+        /// The service to check; the whole server if absent.
         pub service: Option<Arc<str>>,
     }
 }
@@ -113,7 +114,7 @@ object! {
     /// Text or bytes.
     #[derive(Eq)]
     pub struct Payload {
-        /// Which of the two.
+        /// Which of the fields applies.
         pub payload_type as "type": PayloadType,
         /// Text.
         pub text: Option<Arc<str>>,
@@ -134,7 +135,7 @@ open_enum! {
 }
 
 object! {
-    /// Where to probe, if not where requests go.
+    /// Overrides where probes are sent.
     #[derive(Eq)]
     pub struct ProbeOverrides {
         /// The port.
@@ -143,44 +144,44 @@ object! {
 }
 
 object! {
-    /// When an endpoint is shut out because of what it answers.
+    /// Outlier detection: ejects endpoints based on their responses.
     #[derive(Eq)]
     pub struct PassiveHealthCheck {
-        /// Whether one endpoint may be shut out even beyond `maxEjectionPercent`.
+        /// Whether one endpoint may be ejected even beyond `maxEjectionPercent`.
         pub always_eject_one_endpoint as "alwaysEjectOneEndpoint": Option<bool> = json!(false),
-        /// How long, times how often it has been.
+        /// The ejection time, which is multiplied by the number of ejections.
         pub base_ejection_time as "baseEjectionTime": Option<Duration> = json!("30s"),
-        /// Statuses of 500 and above in a row.
+        /// The number of consecutive 5xx responses that cause an ejection.
         pub consecutive_5xx_errors as "consecutive5XxErrors": Option<i32> = json!(5),
-        /// Statuses 502, 503 and 504 in a row.
+        /// The number of consecutive 502, 503 or 504 responses that cause an ejection.
         pub consecutive_gateway_errors as "consecutiveGatewayErrors": Option<i32>,
-        /// Failures in a row that arise on this side, such as refused connections.
+        /// The number of consecutive local-origin failures, such as refused connections, that cause an ejection.
         pub consecutive_local_origin_failures as "consecutiveLocalOriginFailures": Option<i32> = json!(5),
-        /// A share of failures, in percent.
+        /// The percentage of failures that causes an ejection.
         pub failure_percentage_threshold as "failurePercentageThreshold": Option<u32> [.range(0, 100)],
-        /// How often failures are looked at.
+        /// The interval between ejection sweeps.
         pub interval: Option<Duration> = json!("3s"),
-        /// The share of endpoints that may be shut out at once, in percent.
+        /// The maximum percentage of endpoints that may be ejected at once.
         pub max_ejection_percent as "maxEjectionPercent": Option<u32> [.range(0, 100)] = json!(10),
-        /// Whether failures that arise on this side are counted apart.
+        /// Whether local-origin failures are counted separately.
         pub split_external_local_origin_errors as "splitExternalLocalOriginErrors":
             Option<bool> = json!(false),
     }
 }
 
 object! {
-    /// The log of changes of endpoints' health.
+    /// The health check event log.
     #[derive(Eq)]
     pub struct HealthCheckLog {
-        /// What is logged.
+        /// The events to log.
         pub matches: Vec<HealthEvent> [.max_items(4).set().rules(&[&rules::FAILURE_AND_SUCCESS])],
-        /// Where to.
+        /// Where they are written.
         pub sinks: Vec<HealthCheckLogSink> [.max_items(1)],
     }
 }
 
 open_enum! {
-    /// What a health-check log may hold.
+    /// The events of a health check log.
     pub enum HealthEvent {
         /// Every failed probe.
         Failure = "Failure",
@@ -188,27 +189,27 @@ open_enum! {
         FailureSeriesStart = "FailureSeriesStart",
         /// Every successful probe.
         Success = "Success",
-        /// An endpoint that is well again.
+        /// An endpoint became healthy again.
         HealthyTransition = "HealthyTransition",
     }
 }
 
 object! {
-    /// Where a health-check log goes.
+    /// A sink for the health check log.
     #[derive(Eq)]
     pub struct HealthCheckLogSink {
-        /// Which of the ways below.
+        /// Which of the fields applies.
         pub sink_type as "type": HealthCheckLogSinkType,
-        /// Into a file.
+        /// A file.
         pub file: Option<HealthCheckLogFile>,
     }
     rules rules::HEALTH_CHECK_LOG_SINK
 }
 
 open_enum! {
-    /// Where a health-check log may go.
+    /// The sink types of a health check log.
     pub enum HealthCheckLogSinkType {
-        /// Into a file.
+        /// A file.
         File = "File",
     }
 }

@@ -1,4 +1,4 @@
-//! How endpoints are chosen.
+//! Load balancing policies.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,9 +14,9 @@ use crate::{
 };
 
 object! {
-    /// How endpoints are chosen.
+    /// A load balancing policy.
     pub struct LoadBalancer {
-        /// By which of the ways.
+        /// The algorithm.
         pub balancer_type as "type": LoadBalancerType,
         /// Settings of `BackendUtilization`.
         pub backend_utilization as "backendUtilization": Option<BackendUtilization>,
@@ -24,78 +24,78 @@ object! {
         pub consistent_hash as "consistentHash": Option<ConsistentHash>,
         /// Settings of `DynamicModule`.
         pub dynamic_module as "dynamicModule": Option<BalancingModule>,
-        /// Whether requests may name their endpoint.
+        /// Lets a request select its endpoint.
         pub endpoint_override as "endpointOverride": Option<EndpointOverride>,
-        /// Whether new endpoints get their share by and by.
+        /// Ramps up traffic to new endpoints gradually.
         pub slow_start as "slowStart": Option<SlowStart>,
-        /// Whether near endpoints are preferred.
+        /// Zone-aware routing.
         pub zone_aware as "zoneAware": Option<ZoneAware>,
     }
     rules rules::LOAD_BALANCER
 }
 
 open_enum! {
-    /// Ways of choosing endpoints.
+    /// Load balancing algorithms.
     pub enum LoadBalancerType {
         /// By a hash of the request.
         ConsistentHash = "ConsistentHash",
-        /// The one of two with fewer requests under way.
+        /// The less busy of two randomly picked endpoints.
         LeastRequest = "LeastRequest",
-        /// Any.
+        /// A random endpoint.
         Random = "Random",
-        /// One after the other.
+        /// Each endpoint in turn.
         RoundRobin = "RoundRobin",
-        /// By how busy endpoints say that they are.
+        /// Weighted by the load that endpoints report.
         BackendUtilization = "BackendUtilization",
-        /// By a module.
+        /// Implemented by a dynamic module.
         DynamicModule = "DynamicModule",
     }
 }
 
 object! {
-    /// How busy endpoints say that they are.
+    /// Load balancing by the load that endpoints report.
     #[derive(Eq)]
     pub struct BackendUtilization {
-        /// How long a new report is not used.
+        /// How long an endpoint must report before its weight is used.
         pub blackout_period as "blackoutPeriod": Option<Duration>,
-        /// How long a report is used.
+        /// How long a weight stays valid without a new report.
         pub weight_expiration_period as "weightExpirationPeriod": Option<Duration>,
         /// How often weights are computed.
         pub weight_update_period as "weightUpdatePeriod": Option<Duration>,
-        /// What errors cost, in percent.
+        /// The penalty for errors, in percent.
         pub error_utilization_penalty_percent as "errorUtilizationPenaltyPercent": Option<u32> [.min(0)],
-        /// Metrics that count, by name.
+        /// The names of the metrics that utilization is computed from.
         pub metric_names_for_computing_utilization as "metricNamesForComputingUtilization": Vec<Arc<str>>,
         /// Whether reports in response headers reach the client.
         pub keep_response_headers as "keepResponseHeaders": Option<bool> = json!(false),
-        /// Reports beside responses.
+        /// Out-of-band load reports.
         pub out_of_band as "outOfBand": Option<OutOfBandReports>,
     }
 }
 
 text! {
-    /// A host with perhaps a port, as `:authority` names one.
+    /// A host with an optional port, as in `:authority`.
     pub struct Authority { min_length: 1, max_length: 259, pattern: &AUTHORITY }
 }
 
 object! {
-    /// Reports that endpoints send beside responses.
+    /// Load reports that endpoints send separately from responses.
     #[derive(Eq)]
     pub struct OutOfBandReports {
-        /// The `:authority` to ask with.
+        /// The `:authority` of the report request.
         pub authority: Option<Authority>,
-        /// The port to ask on.
+        /// The port of the report request.
         pub port: Option<PortNumber>,
-        /// How often they come.
+        /// The interval between reports.
         pub reporting_period as "reportingPeriod": Option<Duration> [.rules(&[&rules::PERIOD_ABOVE_ZERO])],
     }
 }
 
 object! {
-    /// A hash of the request.
+    /// Consistent hashing.
     #[derive(Eq)]
     pub struct ConsistentHash {
-        /// Of what of it.
+        /// The part of the request that is hashed.
         pub hash_type as "type": HashType,
         /// A header.
         pub header: Option<Named>,
@@ -105,14 +105,14 @@ object! {
         pub cookie: Option<HashCookie>,
         /// Query parameters.
         pub query_params as "queryParams": Vec<Named>,
-        /// Places in Maglev's table: a prime.
+        /// The size of the Maglev table, which must be prime.
         pub table_size as "tableSize": Option<u32> [.range(2, 5_000_011).any_format()] = json!(65_537),
     }
     rules rules::CONSISTENT_HASH
 }
 
 open_enum! {
-    /// Of what of a request the hash is.
+    /// The part of a request that is hashed.
     pub enum HashType {
         /// The client's address.
         SourceIp = "SourceIP",
@@ -137,14 +137,14 @@ object! {
 }
 
 object! {
-    /// A cookie, made where the request has none.
+    /// A cookie to hash, which is generated if the request lacks it.
     #[derive(Eq)]
     pub struct HashCookie {
         /// Its name.
         pub name: Arc<str>,
         /// Its attributes.
         pub attributes: BTreeMap<Arc<str>, Arc<str>>,
-        /// How long it lives.
+        /// Its lifetime.
         pub ttl: Option<Duration>,
     }
 }
@@ -155,84 +155,84 @@ text! {
 }
 
 object! {
-    /// A module that chooses endpoints.
+    /// A dynamic module that implements load balancing.
     pub struct BalancingModule {
         /// The module.
         pub name: ModuleName,
         /// The policy in it.
         pub policy_name as "lbPolicyName": Arc<str> [.lengths(1, 253)],
-        /// What the module is told.
+        /// The module's configuration.
         pub config: Option<Value>,
     }
 }
 
 object! {
-    /// Whether requests may name their endpoint.
+    /// Lets a request select its endpoint.
     #[derive(Eq)]
     pub struct EndpointOverride {
-        /// Where it is named.
+        /// Where the endpoint is read from.
         pub extract_from as "extractFrom": Vec<OverrideSource> [.items(1, 10)] = crate::schema::Required,
     }
 }
 
 object! {
-    /// Where a request names its endpoint.
+    /// Where a request's endpoint is read from.
     #[derive(Eq)]
     pub struct OverrideSource {
-        /// In this header.
+        /// A request header.
         pub header: Option<Arc<str>>,
     }
 }
 
 object! {
-    /// New endpoints get their share by and by.
+    /// Ramps up traffic to new endpoints gradually.
     #[derive(Eq)]
     pub struct SlowStart {
-        /// How long it takes.
+        /// The duration of the ramp.
         pub window: Duration,
     }
 }
 
 object! {
-    /// Which endpoints are preferred because of their zone.
+    /// Zone-aware routing.
     #[derive(Eq)]
     pub struct ZoneAware {
-        /// Those of the proxy's own zone.
+        /// Prefers the proxy's own zone.
         pub prefer_local as "preferLocal": Option<PreferLocal>,
-        /// Shares of zones.
+        /// Distributes traffic by zone weights.
         pub weighted_zones as "weightedZones": Vec<WeightedZone> [.unique_by(&["zone"])],
     }
 }
 
 object! {
-    /// When endpoints of the own zone are preferred.
+    /// When endpoints in the local zone are preferred.
     #[derive(Eq)]
     pub struct PreferLocal {
-        /// Whatever the other zones have.
+        /// Uses the local zone regardless of how endpoints are distributed.
         pub force: Option<ForceLocal>,
-        /// If there are so many endpoints in all.
+        /// The minimum total number of endpoints.
         pub min_endpoints_threshold as "minEndpointsThreshold": Option<i64>,
-        /// For so many requests, in percent.
+        /// The percentage of requests that it applies to.
         pub percentage_enabled as "percentageEnabled": Option<u32> [.range(0, 100)],
     }
 }
 
 object! {
-    /// Endpoints of the own zone alone.
+    /// Uses only endpoints in the local zone.
     #[derive(Eq)]
     pub struct ForceLocal {
-        /// If the zone has so many.
+        /// The minimum number of endpoints in the zone.
         pub min_endpoints_in_zone_threshold as "minEndpointsInZoneThreshold": Option<i32>,
     }
 }
 
 object! {
-    /// The share of a zone.
+    /// The weight of a zone.
     #[derive(Eq)]
     pub struct WeightedZone {
         /// The zone.
         pub zone: Arc<str>,
-        /// Its share.
+        /// Its weight.
         pub weight: i32,
     }
 }

@@ -1,4 +1,4 @@
-//! When a request is tried again.
+//! Retry policies.
 
 use serde_json::json;
 
@@ -8,55 +8,55 @@ use crate::{
 };
 
 object! {
-    /// When a request is tried again, and how often.
+    /// When a request is retried, and how often.
     #[derive(Eq)]
     pub struct Retry {
-        /// How often; 2 by default.
+        /// The maximum number of retries; 2 by default.
         pub num_retries as "numRetries": Option<u32> [.min(0)] = json!(2),
         /// Attempts before endpoints of a lower priority are tried.
         pub num_attempts_per_priority as "numAttemptsPerPriority": Option<i32>,
-        /// Each attempt.
+        /// The settings of each attempt.
         pub per_retry as "perRetry": Option<PerRetry>,
-        /// After what.
+        /// The conditions that trigger a retry.
         pub retry_on as "retryOn": Option<RetryOn>,
     }
 }
 
 object! {
-    /// Each attempt.
+    /// The settings of each attempt.
     #[derive(Eq)]
     pub struct PerRetry {
-        /// How long it may take.
+        /// Its timeout.
         pub timeout: Option<Duration>,
-        /// How long to wait before it.
+        /// The backoff before it.
         pub back_off as "backOff": Option<BackOff>,
     }
 }
 
 object! {
-    /// A delay that doubles.
+    /// Exponential backoff.
     #[derive(Eq)]
     pub struct BackOff {
-        /// The first.
+        /// The initial delay.
         pub base_interval as "baseInterval": Option<Duration>,
-        /// The longest.
+        /// The maximum delay.
         pub max_interval as "maxInterval": Option<Duration>,
     }
 }
 
 object! {
-    /// After what a request is tried again.
+    /// The conditions that trigger a retry.
     #[derive(Eq)]
     pub struct RetryOn {
-        /// After events.
+        /// Envoy's retry conditions.
         pub triggers: Vec<RetryTrigger>,
-        /// After statuses of a response.
+        /// Response statuses.
         pub http_status_codes as "httpStatusCodes": Vec<u16> [.range(100, 599).any_format()],
     }
 }
 
 open_enum! {
-    /// Events after which a request is tried again.
+    /// Envoy's retry conditions.
     pub enum RetryTrigger {
         /// Any status of 500 and above, or no response.
         ServerError = "5xx",

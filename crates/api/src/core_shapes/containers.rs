@@ -1,4 +1,4 @@
-//! Containers and what they hold.
+//! The schemas of containers.
 
 use super::{boolean, int_or_text, int32, int64, list, list_by, map, quantity, set, shapes, text};
 

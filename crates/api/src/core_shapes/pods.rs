@@ -1,4 +1,4 @@
-//! Where pods run, and as whom.
+//! The schemas of pod scheduling and security settings.
 
 use super::{
     boolean,

@@ -1,13 +1,14 @@
-//! A list of diagnostics that does not grow with the number of findings.
+//! A list of diagnostics with a bounded length.
 
 use super::{Diagnostic, Rule};
 use crate::field_path::FieldPath;
 
-/// Keeps the first diagnostics of each rule, and in place of the others one that counts them ("and 4,000 more").
+/// Keeps the first diagnostics of each rule, and replaces the rest with a summary ("and 4,000 more").
 ///
-/// The count is per rule, so that many findings of one rule hide neither another rule nor that there is an error.
+/// The cap is per rule, so that many diagnostics of one rule hide neither another rule nor the presence of an
+/// error.
 #[derive(Debug)]
-pub struct Capped {
+pub struct CappedDiagnostics {
     max_per_rule: usize,
     kept: Vec<Diagnostic>,
     rules: Vec<Count>,
@@ -17,17 +18,17 @@ pub struct Capped {
 struct Count {
     rule: &'static Rule,
     shown: usize,
-    /// Where in `kept` the diagnostic is that counts the others.
+    /// The index of the summary in `kept`.
     summary: Option<usize>,
 }
 
-impl Capped {
+impl CappedDiagnostics {
     /// An empty list that keeps this many diagnostics of each rule.
     pub const fn new(max_per_rule: usize) -> Self {
         Self { max_per_rule, kept: Vec::new(), rules: Vec::new() }
     }
 
-    /// Keeps or counts a diagnostic. One that is itself a count adds what it stands for.
+    /// Keeps or counts a diagnostic. A summary adds the number that it stands for.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         let rule = diagnostic.rule;
         let index = self.rules.iter().position(|count| count.rule.code == rule.code).unwrap_or_else(|| {
@@ -54,28 +55,29 @@ impl Capped {
         self.rules.iter().any(|count| count.rule.severity == super::Severity::Error)
     }
 
-    /// The diagnostics in the order in which they came; a count has the position of the first that it stands for.
+    /// The diagnostics in insertion order. A summary has the position of the first diagnostic that it stands for.
     pub fn into_vec(mut self) -> Vec<Diagnostic> {
         for index in self.rules.iter().filter_map(|count| count.summary) {
             if let Some(summary) = self.kept.get_mut(index) {
-                summary.message = format!("and {} more: {}", grouped(summary.omitted), summary.rule.summary);
+                summary.message =
+                    format!("and {} more: {}", with_separators(summary.omitted), summary.rule.summary);
             }
         }
         self.kept
     }
 }
 
-impl Extend<Diagnostic> for Capped {
+impl Extend<Diagnostic> for CappedDiagnostics {
     fn extend<I: IntoIterator<Item = Diagnostic>>(&mut self, diagnostics: I) {
         diagnostics.into_iter().for_each(|diagnostic| self.push(diagnostic));
     }
 }
 
-/// A number with commas between its thousands: `4,000`.
-pub fn grouped(number: usize) -> String {
+/// Formats a number with thousands separators: `4,000`.
+pub fn with_separators(number: usize) -> String {
     match number / 1000 {
         0 => number.to_string(),
-        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
+        thousands => format!("{},{:03}", with_separators(thousands), number % 1000),
     }
 }
 
@@ -85,7 +87,7 @@ mod tests {
     use crate::admission::rules::{REQUIRED, UNKNOWN_FIELD};
 
     fn capped(max: usize, diagnostics: impl IntoIterator<Item = Diagnostic>) -> Vec<Diagnostic> {
-        let mut capped = Capped::new(max);
+        let mut capped = CappedDiagnostics::new(max);
         capped.extend(diagnostics);
         capped.into_vec()
     }
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_of_counts_add_up() {
+    fn summaries_of_summaries_add_up() {
         let objects = (0..3).flat_map(|_| capped(1, many(&REQUIRED, 10)));
         let kept = capped(2, objects);
         let more = |count| format!("and {count} more: a required field is missing");
@@ -115,6 +117,6 @@ mod tests {
 
     #[test]
     fn thousands_are_grouped() {
-        assert_eq!([0, 999, 1_000, 12_034_005].map(grouped), ["0", "999", "1,000", "12,034,005"]);
+        assert_eq!([0, 999, 1_000, 12_034_005].map(with_separators), ["0", "999", "1,000", "12,034,005"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Envoy's own bootstrap.
+//! Overrides for Envoy's bootstrap.
 
 use std::sync::Arc;
 
@@ -10,22 +10,22 @@ use crate::{
 };
 
 object! {
-    /// What becomes of Envoy's bootstrap.
+    /// An override for Envoy's bootstrap.
     pub struct Bootstrap {
-        /// How what follows is used.
+        /// How the override is applied.
         pub bootstrap_type as "type": Option<BootstrapType> = json!("Replace"),
         /// A bootstrap, or a part of one, in YAML.
         pub value: Option<Arc<str>>,
-        /// Changes to the default.
+        /// Patches to the default bootstrap.
         pub json_patches as "jsonPatches": Vec<JsonPatch>,
     }
     rules rules::BOOTSTRAP
 }
 
 open_enum! {
-    /// What becomes of the default bootstrap.
+    /// How an override is applied to the default bootstrap.
     pub enum BootstrapType {
-        /// `value` is merged into it, as messages of Protocol Buffers are.
+        /// `value` is merged into it, by protobuf merge rules.
         Merge = "Merge",
         /// `value` replaces it.
         Replace = "Replace",
@@ -35,15 +35,15 @@ open_enum! {
 }
 
 object! {
-    /// One operation of JSON Patch (RFC 6902), at places that a path or a JSONPath names.
+    /// One JSON Patch operation (RFC 6902), at the locations that a path or JSONPath selects.
     pub struct JsonPatch {
-        /// What to do.
+        /// The operation.
         pub op: JsonPatchOperation,
-        /// Where, as JSON Pointer (RFC 6901); below what `jsonPath` finds, if both are given.
+        /// The location as a JSON Pointer (RFC 6901). Relative to the matches of `jsonPath`, if both are given.
         pub path: Option<Arc<str>>,
-        /// Where, as JSONPath (RFC 9535).
+        /// The locations as a JSONPath (RFC 9535).
         pub json_path as "jsonPath": Option<Arc<str>>,
-        /// Where from, for `move` and `copy`.
+        /// The source, for `move` and `copy`.
         pub from: Option<Arc<str>>,
         /// The value, for `add`, `replace` and `test`.
         pub value: Option<Value>,

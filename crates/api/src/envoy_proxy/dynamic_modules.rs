@@ -16,7 +16,7 @@ object! {
     /// A shared library that Envoy loads when a policy names it.
     #[derive(Eq)]
     pub struct DynamicModule {
-        /// What policies call it.
+        /// The name that policies refer to it by.
         pub name: ModuleName,
         /// Where it comes from.
         pub source: ModuleSource,
@@ -31,11 +31,11 @@ object! {
     /// Where a module comes from.
     #[derive(Eq)]
     pub struct ModuleSource {
-        /// Which of the two.
+        /// Which of the fields applies.
         pub source_type as "type": Option<ModuleSourceType> = json!("Local"),
-        /// A file of the proxy.
+        /// A file on the proxy's file system.
         pub local: Option<LocalModule>,
-        /// A file that is fetched.
+        /// A file that is downloaded.
         pub remote: Option<RemoteModule>,
     }
     rules rules::MODULE_SOURCE
@@ -44,15 +44,15 @@ object! {
 open_enum! {
     /// Where a module comes from.
     pub enum ModuleSourceType {
-        /// A file of the proxy.
+        /// A file on the proxy's file system.
         Local = "Local",
-        /// A file that is fetched.
+        /// A file that is downloaded.
         Remote = "Remote",
     }
 }
 
 object! {
-    /// A file of the proxy.
+    /// A file on the proxy's file system.
     #[derive(Eq)]
     pub struct LocalModule {
         /// Its path.
@@ -66,17 +66,17 @@ text! {
 }
 
 text! {
-    /// A SHA-256 in small hexadecimal digits.
+    /// A SHA-256 digest in lowercase hexadecimal.
     pub struct Sha256Text { pattern: &SHA256 }
 }
 
 object! {
-    /// A file that is fetched.
+    /// A file that is downloaded.
     #[derive(Eq)]
     pub struct RemoteModule {
-        /// Where it is.
+        /// Its URL.
         pub url: ModuleUrl,
-        /// What it must be.
+        /// Its expected digest.
         pub sha256: Sha256Text,
     }
 }

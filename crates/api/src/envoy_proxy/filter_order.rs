@@ -1,4 +1,4 @@
-//! Filters that are moved from their places.
+//! Changes to the order of HTTP filters.
 
 use crate::{
     cel::envoy_proxies as rules,
@@ -6,7 +6,7 @@ use crate::{
 };
 
 object! {
-    /// A filter and its new place.
+    /// A filter and its new position.
     #[derive(Eq)]
     pub struct FilterPosition {
         /// The filter.
@@ -24,17 +24,17 @@ open_enum! {
     pub enum FilterName {
         /// Replaces responses.
         CustomResponse = "envoy.filters.http.custom_response",
-        /// Answers health checks.
+        /// Responds to health checks.
         HealthCheck = "envoy.filters.http.health_check",
         /// Injects faults.
         Fault = "envoy.filters.http.fault",
         /// Cross-origin requests.
         Cors = "envoy.filters.http.cors",
-        /// Forged cross-site requests.
+        /// Cross-site request forgery protection.
         Csrf = "envoy.filters.http.csrf",
         /// Changes headers.
         HeaderMutation = "envoy.filters.http.header_mutation",
-        /// Asks a service for permission.
+        /// External authorization.
         ExtAuthz = "envoy.filters.http.ext_authz",
         /// Authentication by API key.
         ApiKeyAuth = "envoy.filters.http.api_key_auth",
@@ -44,37 +44,37 @@ open_enum! {
         Oauth2 = "envoy.filters.http.oauth2",
         /// Authentication by JSON Web Token.
         JwtAuthn = "envoy.filters.http.jwt_authn",
-        /// Keeps sessions at their endpoint.
+        /// Session persistence.
         StatefulSession = "envoy.filters.http.stateful_session",
-        /// Waits for whole requests.
+        /// Buffers whole requests.
         Buffer = "envoy.filters.http.buffer",
         /// Scripts.
         Lua = "envoy.filters.http.lua",
-        /// Processing by a service.
+        /// External processing.
         ExtProc = "envoy.filters.http.ext_proc",
         /// WebAssembly.
         Wasm = "envoy.filters.http.wasm",
         /// Dynamic modules.
         DynamicModules = "envoy.filters.http.dynamic_modules",
-        /// Locations of clients.
+        /// GeoIP lookup.
         GeoIp = "envoy.filters.http.geoip",
         /// Authorization.
         Rbac = "envoy.filters.http.rbac",
-        /// Rate limits of one proxy.
+        /// Local rate limiting.
         LocalRateLimit = "envoy.filters.http.local_ratelimit",
-        /// Rate limits of all proxies.
+        /// Global rate limiting.
         RateLimit = "envoy.filters.http.ratelimit",
-        /// Limits of bytes per second.
+        /// Bandwidth limiting.
         BandwidthLimit = "envoy.filters.http.bandwidth_limit",
         /// gRPC from browsers.
         GrpcWeb = "envoy.filters.http.grpc_web",
-        /// Metrics of gRPC.
+        /// gRPC metrics.
         GrpcStats = "envoy.filters.http.grpc_stats",
         /// Adds credentials to requests.
         CredentialInjector = "envoy.filters.http.credential_injector",
         /// Compresses responses.
         Compressor = "envoy.filters.http.compressor",
-        /// Finds backends by the host of the request.
+        /// Resolves the backend from the request's host.
         DynamicForwardProxy = "envoy.filters.http.dynamic_forward_proxy",
     }
 }

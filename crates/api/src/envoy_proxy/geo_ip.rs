@@ -1,4 +1,4 @@
-//! Where locations of clients come from.
+//! GeoIP settings.
 
 use crate::{
     cel::envoy_proxies as rules,
@@ -8,36 +8,36 @@ use crate::{
 };
 
 object! {
-    /// Where locations of clients come from.
+    /// GeoIP settings.
     #[derive(Eq)]
     pub struct GeoIp {
-        /// Who knows them.
+        /// The provider.
         pub provider: GeoIpProvider,
     }
 }
 
 object! {
-    /// Who knows locations of clients.
+    /// A GeoIP provider.
     #[derive(Eq)]
     pub struct GeoIpProvider {
-        /// Which of the ways below.
+        /// Which of the fields applies.
         pub provider_type as "type": GeoIpProviderType,
-        /// Databases of MaxMind.
+        /// MaxMind databases.
         pub max_mind as "maxMind": Option<MaxMindDatabases>,
     }
     rules rules::GEO_IP_PROVIDER
 }
 
 open_enum! {
-    /// Who may know locations of clients.
+    /// The types of GeoIP providers.
     pub enum GeoIpProviderType {
-        /// Databases of MaxMind.
+        /// MaxMind databases.
         MaxMind = "MaxMind",
     }
 }
 
 object! {
-    /// Databases of MaxMind; at least one.
+    /// MaxMind databases. At least one is required.
     #[derive(Eq)]
     pub struct MaxMindDatabases {
         /// Cities.
@@ -46,7 +46,7 @@ object! {
         pub country as "countryDbSource": Option<Database>,
         /// Autonomous systems.
         pub asn as "asnDbSource": Option<Database>,
-        /// Providers of access.
+        /// Internet service providers.
         pub isp as "ispDbSource": Option<Database>,
         /// Anonymous proxies and the like.
         pub anonymous_ip as "anonymousIpDbSource": Option<Database>,
@@ -58,18 +58,18 @@ object! {
     /// A database.
     #[derive(Eq)]
     pub struct Database {
-        /// A file of the proxy.
+        /// A file on the proxy's file system.
         pub local: LocalDatabase,
     }
 }
 
 text! {
-    /// The path of a database of MaxMind.
+    /// The path of a MaxMind database.
     pub struct DatabasePath { pattern: &MMDB_FILE }
 }
 
 object! {
-    /// A file of the proxy.
+    /// A file on the proxy's file system.
     #[derive(Eq)]
     pub struct LocalDatabase {
         /// Its path.

@@ -1,4 +1,4 @@
-//! What proxies log of themselves.
+//! The proxies' log levels.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,28 +7,28 @@ use serde_json::json;
 use crate::schema::{object, open_enum};
 
 object! {
-    /// What proxies log of themselves.
+    /// The proxies' log levels.
     #[derive(Eq)]
     pub struct Logging {
-        /// From which level on, by component; `default` is for the components that are not named.
+        /// The level of each component. `default` applies to those that are not listed.
         pub level: BTreeMap<Arc<str>, LogLevel> = json!({"default": "warn"}),
     }
 }
 
 open_enum! {
-    /// Levels of log lines.
+    /// Log levels.
     pub enum LogLevel {
         /// Everything.
         Trace = "trace",
-        /// What helps in looking for faults.
+        /// Debugging details.
         Debug = "debug",
-        /// What happens.
+        /// Normal events.
         Info = "info",
-        /// What may be wrong.
+        /// Warnings.
         Warn = "warn",
-        /// What is wrong.
+        /// Errors.
         Error = "error",
-        /// What ends the proxy.
+        /// Fatal errors.
         Critical = "critical",
         /// Nothing.
         Off = "off",

@@ -13,9 +13,9 @@ object! {
     /// How Lua scripts of policies are validated.
     #[derive(Eq)]
     pub struct Lua {
-        /// How thoroughly.
+        /// The validation level.
         pub validation_type as "validationType": Option<LuaValidation> = json!("Strict"),
-        /// What scripts may touch meanwhile.
+        /// What scripts may access during strict validation.
         pub strict_validation as "strictValidation": Option<Sandbox>,
     }
     rules rules::LUA
@@ -34,13 +34,13 @@ open_enum! {
 }
 
 object! {
-    /// What scripts may touch while they are validated.
+    /// What scripts may access while they are validated.
     #[derive(Eq)]
     pub struct Sandbox {
         /// Files at and below these paths.
         pub allowed_paths as "allowedPaths":
             Vec<Arc<str>> [.max_items(64).lengths(1, 4096).rules(rules::SANDBOX_PATHS)],
-        /// Variables of the environment.
+        /// Environment variables.
         pub allowed_env_vars as "allowedEnvVars":
             Vec<Arc<str>> [.max_items(64).lengths(1, 256).rules(&[&rules::NO_BLANK_ENVIRONMENT])],
     }

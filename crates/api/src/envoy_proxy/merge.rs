@@ -1,4 +1,4 @@
-//! Two EnvoyProxies that make one: that of a Gateway over that of its GatewayClass.
+//! Merges a Gateway's EnvoyProxy over its GatewayClass's.
 
 use serde_json::{Value, json};
 
@@ -6,10 +6,10 @@ use super::{EnvoyProxySpec, MergeType};
 use crate::{
     Admitted, Diagnostic, Kind, Object, admit,
     merge::{Merge, MergeKey, MergeKeys},
-    schema::{Described, Schema, Shape},
+    schema::{Schema, SchemaType, Shape},
 };
 
-/// Lists that a strategic merge merges entry by entry, and the fields by which their entries are told apart.
+/// The lists that a strategic merge combines entry by entry, and their merge keys.
 ///
 /// Source: the `patchMergeKey` tags of the fields' Go types in Envoy Gateway and Kubernetes.
 const MERGE_KEYS: MergeKeys = &[
@@ -24,14 +24,14 @@ const MERGE_KEYS: MergeKeys = &[
 ];
 
 impl EnvoyProxySpec {
-    /// The settings of a more specific object over these, by its own `mergeType`.
+    /// Merges a more specific spec over this one, according to that spec's `mergeType`.
     ///
-    /// A value of the more specific one that is its field's default changes nothing: an API server fills it in,
-    /// so that nobody can tell whether it was written.
+    /// A value that equals its field's default overrides nothing, because the API server fills defaults in and so
+    /// nobody can tell whether the user wrote it.
     ///
     /// # Errors
-    /// What an API server would refuse of the two together.
-    pub fn under(&self, over: &Self) -> Result<Self, Vec<Diagnostic>> {
+    /// The diagnostics, if an API server would reject the merged spec.
+    pub fn merged_with(&self, over: &Self) -> Result<Self, Vec<Diagnostic>> {
         let keys = match &over.merge_type {
             Some(MergeType::StrategicMerge) => MERGE_KEYS,
             Some(MergeType::JsonMerge) => &[],
@@ -47,7 +47,7 @@ impl EnvoyProxySpec {
     }
 }
 
-/// The settings, if an API server would take them.
+/// Runs admission on a spec.
 fn valid(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
     let object = json!({
         "apiVersion": Kind::EnvoyProxy.api_version(),
@@ -92,7 +92,7 @@ mod tests {
     }
 
     fn merged(base: &Value, over: &Value) -> Value {
-        spec(base).under(&spec(over)).expect("it is valid").write().expect("it is an object")
+        spec(base).merged_with(&spec(over)).expect("it is valid").write().expect("it is an object")
     }
 
     fn with_env(env: &Value) -> Value {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_merge_type_the_more_specific_one_alone_counts() {
+    fn without_a_merge_type_the_more_specific_spec_replaces_the_other() {
         let class = json!({"concurrency": 4, "preserveRouteOrder": true});
         let over = json!({"concurrency": 2});
         assert_eq!(
@@ -137,10 +137,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_valid_alone_may_not_be_valid_together() {
+    fn two_valid_specs_may_be_invalid_when_merged() {
         let class = spec(&json!({"mergeBackends": {}}));
         let over = spec(&json!({"mergeGateways": true, "mergeType": "JSONMerge"}));
-        let refused = class.under(&over).expect_err("they exclude each other");
+        let refused = class.merged_with(&over).expect_err("they exclude each other");
         assert_eq!(refused.iter().map(|found| found.path.to_string()).collect::<Vec<_>>(), ["spec"]);
     }
 }

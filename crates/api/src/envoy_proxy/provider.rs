@@ -1,4 +1,4 @@
-//! Where proxies run, and what is made for them there.
+//! Where proxies run, and the objects that are created for them.
 
 pub mod pods;
 pub mod scaling;
@@ -16,11 +16,11 @@ use crate::{
 object! {
     /// Where proxies run.
     pub struct Provider {
-        /// Which of the two.
+        /// Which of the fields applies.
         pub provider_type as "type": ProviderType,
-        /// Beside the controller.
+        /// Local processes on the controller's host.
         pub host: Option<HostProvider>,
-        /// In the cluster.
+        /// Pods in the cluster.
         pub kubernetes: Option<KubernetesProvider>,
     }
 }
@@ -28,15 +28,15 @@ object! {
 open_enum! {
     /// Where proxies run.
     pub enum ProviderType {
-        /// In the cluster.
+        /// Pods in the cluster.
         Kubernetes = "Kubernetes",
-        /// Beside the controller.
+        /// Local processes on the controller's host.
         Host = "Host",
     }
 }
 
 object! {
-    /// Proxies beside the controller.
+    /// Proxies that run as local processes.
     #[derive(Eq)]
     pub struct HostProvider {
         /// The version of Envoy to run.
@@ -45,7 +45,7 @@ object! {
 }
 
 object! {
-    /// What is made in the cluster.
+    /// The Kubernetes objects that are created for proxies.
     pub struct KubernetesProvider {
         /// A Deployment.
         pub deployment as "envoyDeployment": Option<pods::DeploymentSettings>,
@@ -59,18 +59,18 @@ object! {
         pub service as "envoyService": Option<service::ServiceSettings>,
         /// A ServiceAccount.
         pub service_account as "envoyServiceAccount": Option<service::ServiceAccountSettings>,
-        /// Whether containers listen on the ports of listeners, also below 1024.
+        /// Whether containers listen directly on the listeners' ports, even below 1024.
         pub use_listener_port_as_container_port as "useListenerPortAsContainerPort": Option<bool>,
     }
     rules rules::KUBERNETES
 }
 
 object! {
-    /// A change to an object that is made.
+    /// A patch to a generated object.
     pub struct Patch {
-        /// `StrategicMerge`, also if absent, or `JSONMerge`. The CRD admits any text.
+        /// `StrategicMerge` (the default) or `JSONMerge`. The CRD accepts any string.
         pub patch_type as "type": Option<Arc<str>>,
-        /// The change.
+        /// The patch.
         pub value: Value = crate::schema::Required,
     }
 }

@@ -1,16 +1,16 @@
-//! How proxies end.
+//! Graceful shutdown of proxies.
 
 use crate::{duration::Duration, schema::object};
 
 object! {
-    /// How a proxy ends: it fails its health check, then lets connections end.
+    /// Graceful shutdown: the proxy fails its health check, then drains its connections.
     #[derive(Eq)]
     pub struct Shutdown {
-        /// How long connections may take to end; 60 s if absent.
+        /// The maximum drain time; 60 s if absent.
         pub drain_timeout as "drainTimeout": Option<Duration>,
-        /// How long it takes at least, so that nobody sends anything new; 10 s if absent.
+        /// The minimum drain time, so that new traffic stops arriving; 10 s if absent.
         pub min_drain_duration as "minDrainDuration": Option<Duration>,
-        /// How long the health check still succeeds; not at all if absent.
+        /// How long the health check keeps succeeding; 0 if absent.
         pub health_check_failure_delay as "healthCheckFailureDelay": Option<Duration>,
     }
 }

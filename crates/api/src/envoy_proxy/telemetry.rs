@@ -13,15 +13,15 @@ use crate::{
 object! {
     /// Access logs, metrics and traces.
     pub struct Telemetry {
-        /// What is logged of requests and connections.
+        /// Access logs.
         pub access_log as "accessLog": Option<access_log::AccessLog>,
-        /// What is logged of the health of endpoints.
+        /// The health check event log.
         pub health_check_log as "healthCheckLog": Option<HealthCheckLog>,
-        /// What is counted.
+        /// Metrics.
         pub metrics: Option<metrics::Metrics>,
         /// The `x-request-id`.
         pub request_id as "requestID": Option<RequestId>,
-        /// What is traced.
+        /// Tracing.
         pub tracing: Option<tracing::Tracing>,
     }
 }
@@ -30,21 +30,21 @@ object! {
     /// The `x-request-id`.
     #[derive(Eq)]
     pub struct RequestId {
-        /// What it has to do with traces.
+        /// How it interacts with tracing.
         pub tracing: Option<RequestIdTracing>,
     }
 }
 
 open_enum! {
-    /// What the `x-request-id` has to do with traces.
+    /// How the `x-request-id` interacts with tracing.
     pub enum RequestIdTracing {
-        /// It says whether the request is traced, and decides it too.
+        /// It records the trace decision, and is used for sampling.
         PackAndSample = "PackAndSample",
-        /// It decides it.
+        /// It is used for sampling.
         Sample = "Sample",
-        /// It says so.
+        /// It records the trace decision.
         Pack = "Pack",
-        /// Nothing.
+        /// Neither.
         Disable = "Disable",
     }
 }

@@ -1,4 +1,4 @@
-//! TLS towards backends that have TLS.
+//! Upstream TLS settings.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use crate::{
 };
 
 object! {
-    /// What proxies offer to and show backends that a BackendTLSPolicy or a Backend says have TLS.
+    /// The TLS settings for backends that a BackendTLSPolicy or Backend configures for TLS.
     #[derive(Eq)]
     pub struct UpstreamTls {
-        /// The certificate to show.
+        /// The client certificate.
         pub client_certificate_ref as "clientCertificateRef": Option<SecretObjectRef>,
-        /// The lowest version of TLS.
+        /// The minimum TLS version.
         pub min_version as "minVersion": Option<TlsVersion>,
-        /// The highest version of TLS.
+        /// The maximum TLS version.
         pub max_version as "maxVersion": Option<TlsVersion>,
         /// Cipher suites, by OpenSSL's names, for TLS 1.2 and below.
         pub ciphers: Vec<Arc<str>>,
@@ -27,7 +27,7 @@ object! {
         pub signature_algorithms as "signatureAlgorithms": Vec<Arc<str>>,
         /// Protocols to offer by ALPN; an empty list turns ALPN off.
         pub alpn_protocols as "alpnProtocols": Option<Vec<Arc<str>>>,
-        /// Fingerprints of the handshake to compute.
+        /// The TLS fingerprints to compute.
         pub fingerprints: Vec<TlsFingerprint>,
     }
     rules rules::BACKEND_TLS

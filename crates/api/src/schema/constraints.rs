@@ -1,11 +1,11 @@
-//! Listing what the schemas say, to be compared with the CRDs.
+//! Lists our schemas' constraints, for comparison with the CRDs.
 
 use serde_json::Value;
 
 use super::{Field, Integer, List, Schema, Shape, Text, TextFormat, Unique, served};
 use crate::kind::Kind;
 
-/// One thing that our schema says about a property, in the words of a CRD.
+/// One constraint of our schema on a property, in CRD terms.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Constraint {
     /// The property: fields joined by dots, `[]` for the items of a list, `{}` for the values of a
@@ -16,13 +16,13 @@ pub struct Constraint {
     /// `minimum`, `maximum`, `oneOf`, `x-kubernetes-int-or-string`, `x-kubernetes-list-type`,
     /// `x-kubernetes-list-map-keys`, `x-kubernetes-preserve-unknown-fields` or `x-kubernetes-validations`.
     pub keyword: &'static str,
-    /// Its value. Of `oneOf` it is `true`; of `x-kubernetes-validations` the first eight hexadecimal
-    /// digits of the SHA-256 of the rule's expression. Of it and of `pattern` a property may have several.
+    /// Its value. For `oneOf` it is `true`, and for `x-kubernetes-validations` the first eight hexadecimal digits
+    /// of the SHA-256 of the rule's expression. A property may have several validations and several patterns.
     pub value: Value,
 }
 
-/// Everything that our type of a kind's version knows about its properties, to be compared with
-/// the CRD. Nothing for the core kinds and for versions that are not served.
+/// All constraints of a kind's version, for comparison with its CRD. Empty for built-in kinds and unserved
+/// versions.
 pub fn constraints(kind: Kind, version: &str) -> Vec<Constraint> {
     let mut listing = Listing::default();
     if let Some(served) = served(kind, version) {
@@ -35,47 +35,47 @@ pub fn constraints(kind: Kind, version: &str) -> Vec<Constraint> {
 struct Listing(Vec<Constraint>);
 
 impl Listing {
-    fn say(&mut self, path: &str, keyword: &'static str, value: impl Into<Value>) {
+    fn push(&mut self, path: &str, keyword: &'static str, value: impl Into<Value>) {
         self.0.push(Constraint { path: path.to_owned(), keyword, value: value.into() });
     }
 
-    fn say_if(&mut self, path: &str, keyword: &'static str, value: Option<impl Into<Value>>) {
+    fn push_some(&mut self, path: &str, keyword: &'static str, value: Option<impl Into<Value>>) {
         if let Some(value) = value {
-            self.say(path, keyword, value);
+            self.push(path, keyword, value);
         }
     }
 
     fn schema(&mut self, path: &str, schema: &Schema) {
         for rule in &schema.rules {
-            self.say(path, "x-kubernetes-validations", rule.upstream);
+            self.push(path, "x-kubernetes-validations", rule.upstream);
         }
         if schema.address {
-            self.say(path, "oneOf", true);
+            self.push(path, "oneOf", true);
         }
         match &schema.shape {
             Shape::Object(fields) => {
-                self.say(path, "type", "object");
+                self.push(path, "type", "object");
                 for field in fields {
                     self.field(path, field);
                 }
             }
             Shape::Map { values, max_properties } => {
-                self.say(path, "type", "object");
-                self.say_if(path, "maxProperties", *max_properties);
+                self.push(path, "type", "object");
+                self.push_some(path, "maxProperties", *max_properties);
                 self.schema(&format!("{path}{{}}"), values);
             }
             Shape::List(list) => self.list(path, list),
             Shape::Text(text) => self.text(path, text),
             Shape::Integer(integer) => self.integer(path, integer),
-            Shape::Boolean => self.say(path, "type", "boolean"),
+            Shape::Boolean => self.push(path, "type", "boolean"),
             Shape::IntOrText(patterns) => {
-                self.say(path, "x-kubernetes-int-or-string", true);
+                self.push(path, "x-kubernetes-int-or-string", true);
                 for pattern in patterns {
-                    self.say(path, "pattern", pattern.source);
+                    self.push(path, "pattern", pattern.source);
                 }
             }
-            Shape::Anything => self.say(path, "x-kubernetes-preserve-unknown-fields", true),
-            Shape::Metadata => self.say(path, "type", "object"),
+            Shape::Anything => self.push(path, "x-kubernetes-preserve-unknown-fields", true),
+            Shape::Metadata => self.push(path, "type", "object"),
         }
     }
 
@@ -83,42 +83,42 @@ impl Listing {
         let dot = if parent.is_empty() { "" } else { "." };
         let path = format!("{parent}{dot}{}", field.name);
         if field.required {
-            self.say(&path, "required", true);
+            self.push(&path, "required", true);
         }
-        self.say_if(&path, "default", field.default.clone());
+        self.push_some(&path, "default", field.default.clone());
         self.schema(&path, &field.schema);
     }
 
     fn list(&mut self, path: &str, list: &List) {
-        self.say(path, "type", "array");
-        self.say_if(path, "minItems", Some(list.min_items).filter(|min| *min > 0));
-        self.say_if(path, "maxItems", list.max_items);
+        self.push(path, "type", "array");
+        self.push_some(path, "minItems", Some(list.min_items).filter(|min| *min > 0));
+        self.push_some(path, "maxItems", list.max_items);
         match list.unique {
             Unique::Nothing => {}
-            Unique::Values => self.say(path, "x-kubernetes-list-type", "set"),
+            Unique::Values => self.push(path, "x-kubernetes-list-type", "set"),
             Unique::By(keys) => {
-                self.say(path, "x-kubernetes-list-type", "map");
-                self.say(path, "x-kubernetes-list-map-keys", keys.to_vec());
+                self.push(path, "x-kubernetes-list-type", "map");
+                self.push(path, "x-kubernetes-list-map-keys", keys.to_vec());
             }
         }
         self.schema(&format!("{path}[]"), &list.items);
     }
 
     fn text(&mut self, path: &str, text: &Text) {
-        self.say(path, "type", "string");
+        self.push(path, "type", "string");
         let min = Some(text.limits.min_length).filter(|min| *min > 0);
-        self.say_if(path, "minLength", min);
-        self.say_if(path, "maxLength", text.limits.max_length);
-        self.say_if(path, "pattern", text.limits.pattern.map(|pattern| pattern.source));
-        self.say_if(path, "enum", text.values.clone());
-        self.say_if(path, "format", text.format.map(TextFormat::as_str));
+        self.push_some(path, "minLength", min);
+        self.push_some(path, "maxLength", text.limits.max_length);
+        self.push_some(path, "pattern", text.limits.pattern.map(|pattern| pattern.source));
+        self.push_some(path, "enum", text.values.clone());
+        self.push_some(path, "format", text.format.map(TextFormat::as_str));
     }
 
     fn integer(&mut self, path: &str, integer: &Integer) {
-        self.say(path, "type", "integer");
-        self.say_if(path, "minimum", integer.min);
-        self.say_if(path, "maximum", integer.max);
-        self.say_if(path, "enum", integer.values.clone());
-        self.say_if(path, "format", integer.int32.then_some("int32"));
+        self.push(path, "type", "integer");
+        self.push_some(path, "minimum", integer.min);
+        self.push_some(path, "maximum", integer.max);
+        self.push_some(path, "enum", integer.values.clone());
+        self.push_some(path, "format", integer.int32.then_some("int32"));
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     cel::sessions, duration::Duration, kind::Kind, route::MAX_RULES, session_persistence::CookieLifetime,
 };
 
-/// The relaxed schema of a kind; none if the current one serves for every release.
+/// The relaxed schema of a kind, or `None` if the current one covers every release.
 pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
     let relax: fn(&mut Schema) = match kind {
         Kind::HttpRoute => http_route,
@@ -61,7 +61,7 @@ fn session_persistence(mut session: Field) -> Field {
         fields.extend([
             Field::of::<Option<Arc<str>>>("sessionName").max_length(128),
             Field::of::<Option<Duration>>("idleTimeout"),
-            Field::optionally("cookieConfig", cookie_config),
+            Field::with_schema("cookieConfig", cookie_config),
         ]);
     }
     session.schema.rules = sessions::SESSION_PERSISTENCE_OF_ANY_RELEASE.to_vec();

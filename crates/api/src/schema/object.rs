@@ -1,12 +1,11 @@
 //! `object!`: structs that are JSON objects.
 
-/// A struct and, from the same lines, its schema, its reading and its writing.
+/// Defines a struct together with its schema, decoder and encoder.
 ///
-/// A field's JSON name is its own, unless `as "otherName"` gives another. Whether it is required
-/// follows from its type: `Option`, lists and maps may be absent. Limits beyond those of the type
-/// stand in brackets, as calls on [`Field`](super::Field). What an absent field means follows `=`: a
-/// default or [`Required`](super::Required); such a field is written also where it is an empty list.
-/// Rules over the whole object follow `rules`.
+/// A field's JSON name is its Rust name, unless `as "otherName"` overrides it. Its type decides whether it is
+/// required: `Option`, lists and maps are optional. Further limits go in brackets, as calls on
+/// [`Field`](super::Field). After `=` comes a default or [`Required`](super::Required); such a field is written
+/// even if it is an empty list. CEL rules for the whole object follow `rules`.
 macro_rules! object {
     (
         $(#[$meta:meta])*
@@ -25,7 +24,7 @@ macro_rules! object {
             $($(#[$field_meta])* pub $field: $type,)*
         }
 
-        impl $crate::schema::Described for $name {
+        impl $crate::schema::SchemaType for $name {
             fn schema() -> $crate::schema::Schema {
                 $crate::schema::Schema::object(
                     vec![$(

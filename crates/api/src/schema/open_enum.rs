@@ -1,7 +1,7 @@
-//! `open_enum!`: enumerations that keep what they do not know.
+//! `open_enum!`: enumerations that preserve unknown values.
 
-/// An enumeration of strings. A value that it does not name is kept in `Other`, so that a resource
-/// of a later release still reads; admission says what the CRD says about it.
+/// Defines a string enumeration. An unknown value is kept in `Other`, so that a resource from a later release still
+/// decodes. Admission validates it as the CRD does.
 ///
 /// Its schema is the list of its values, unless `limits` gives the limits of an open string.
 macro_rules! open_enum {
@@ -53,7 +53,7 @@ macro_rules! open_enum {
             }
         }
 
-        impl $crate::schema::Described for $name {
+        impl $crate::schema::SchemaType for $name {
             fn schema() -> $crate::schema::Schema {
                 $crate::schema::open_enum!(@schema [$($text),+] $($limits)?)
             }

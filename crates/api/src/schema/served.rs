@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::{Described, ReadError, Schema, earlier_releases};
+use super::{ReadError, Schema, SchemaType, earlier_releases};
 use crate::{
     backend::Backend,
     backend_tls_policy::BackendTlsPolicy,
@@ -23,28 +23,28 @@ use crate::{
     tls_route::{MAX_SERVER_NAMES, TlsRoute},
 };
 
-/// A version of a kind of ours.
+/// One served version of one of our kinds.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedVersion {
     pub(crate) kind: Kind,
     version: &'static str,
     pub(crate) schema: Schema,
-    /// The schema that also admits the shapes of earlier releases, where there are any.
+    /// The schema that also accepts earlier releases, if they differ.
     relaxed: Option<Schema>,
-    /// Reads what fits the schema.
+    /// Decodes a valid value.
     pub(crate) read: fn(Value) -> Result<Object, ReadError>,
 }
 
-impl Served {
+impl ServedVersion {
     /// The schema that admits the shapes of every supported Gateway API release.
     pub(crate) fn schema_of_any_release(&self) -> &Schema {
         self.relaxed.as_ref().unwrap_or(&self.schema)
     }
 }
 
-/// A version of a kind; none for the core kinds, and for versions that are not served.
-pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static Served> {
-    static SERVED: LazyLock<Vec<Served>> = LazyLock::new(|| {
+/// A served version of a kind, or `None` for built-in kinds and unserved versions.
+pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static ServedVersion> {
+    static SERVED: LazyLock<Vec<ServedVersion>> = LazyLock::new(|| {
         let versions = |kind: Kind| kind.versions().iter().map(move |version| (kind, *version));
         let all = Kind::ALL.iter().copied().flat_map(versions);
         all.filter_map(|(kind, version)| of_kind(kind, version)).collect()
@@ -52,31 +52,31 @@ pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static Served> {
     SERVED.iter().find(|served| served.kind == kind && served.version == version)
 }
 
-impl Served {
-    pub(crate) fn of<T: Described + Into<Object>>(kind: Kind, version: &'static str) -> Served {
+impl ServedVersion {
+    pub(crate) fn of<T: SchemaType + Into<Object>>(kind: Kind, version: &'static str) -> ServedVersion {
         let mut schema = T::schema();
         if version == "v1alpha2" {
             relax_to_v1alpha2(&mut schema);
         }
         let relaxed = earlier_releases::relaxed(kind, &schema);
-        Served { kind, version, schema, relaxed, read: |value| T::read(value).map(Into::into) }
+        ServedVersion { kind, version, schema, relaxed, read: |value| T::read(value).map(Into::into) }
     }
 }
 
-fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
+fn of_kind(kind: Kind, version: &'static str) -> Option<ServedVersion> {
     let of_type = match kind {
-        Kind::GatewayClass => Served::of::<GatewayClass>,
-        Kind::Gateway => Served::of::<Gateway>,
-        Kind::ListenerSet => Served::of::<ListenerSet>,
-        Kind::HttpRoute => Served::of::<HttpRoute>,
-        Kind::GrpcRoute => Served::of::<GrpcRoute>,
-        Kind::TlsRoute => Served::of::<TlsRoute>,
-        Kind::TcpRoute => Served::of::<TcpRoute>,
-        Kind::UdpRoute => Served::of::<UdpRoute>,
-        Kind::ReferenceGrant => Served::of::<ReferenceGrant>,
-        Kind::BackendTlsPolicy => Served::of::<BackendTlsPolicy>,
-        Kind::Backend => Served::of::<Backend>,
-        Kind::EnvoyProxy => Served::of::<EnvoyProxy>,
+        Kind::GatewayClass => ServedVersion::of::<GatewayClass>,
+        Kind::Gateway => ServedVersion::of::<Gateway>,
+        Kind::ListenerSet => ServedVersion::of::<ListenerSet>,
+        Kind::HttpRoute => ServedVersion::of::<HttpRoute>,
+        Kind::GrpcRoute => ServedVersion::of::<GrpcRoute>,
+        Kind::TlsRoute => ServedVersion::of::<TlsRoute>,
+        Kind::TcpRoute => ServedVersion::of::<TcpRoute>,
+        Kind::UdpRoute => ServedVersion::of::<UdpRoute>,
+        Kind::ReferenceGrant => ServedVersion::of::<ReferenceGrant>,
+        Kind::BackendTlsPolicy => ServedVersion::of::<BackendTlsPolicy>,
+        Kind::Backend => ServedVersion::of::<Backend>,
+        Kind::EnvoyProxy => ServedVersion::of::<EnvoyProxy>,
         // Only a part of their CRDs is described: see `admission::policies`.
         Kind::SecurityPolicy
         | Kind::ClientTrafficPolicy
@@ -93,8 +93,8 @@ fn of_kind(kind: Kind, version: &'static str) -> Option<Served> {
     Some(of_type(kind, version))
 }
 
-/// In v1alpha2, TLSRoutes, TCPRoutes and UDPRoutes have several rules, and TLSRoutes may lack
-/// host names, which then have no rules either.
+/// In v1alpha2, TLSRoutes, TCPRoutes and UDPRoutes may have several rules, and a TLSRoute's hostnames are optional
+/// and have no CEL rules.
 fn relax_to_v1alpha2(schema: &mut Schema) {
     if let Some(rules) = schema.field_mut(&["spec", "rules"]) {
         *rules = rules.clone().items(1, MAX_RULES).rules(&[&RULE_NAMES]);

@@ -96,7 +96,7 @@ fn the_diagnostics_of_a_file_are_capped_and_no_rejected_object_passes() {
     assert_eq!((loaded.objects.len(), loaded.diagnostics.len()), (0, MAX_DIAGNOSTICS_PER_RULE + 1));
     assert_eq!(
         loaded.diagnostics[200].to_string(),
-        "error[PC0208]: and 4,000 more: a text of the wrong form"
+        "error[PC0208]: and 4,000 more: a string with an invalid format"
     );
 
     let duplicates = diagnostics_of("a.yaml", documents(1_001, |_| map("a", "1")).as_bytes());

@@ -2,14 +2,14 @@
 
 use serde_json::{Map, Value};
 
-use super::unbroken;
+use super::remove_line_breaks;
 
-/// Removes line breaks in `binaryData`, as tools that write base64 leave them.
+/// Removes the line breaks that base64 tools leave in `binaryData`.
 pub(super) fn normalise(fields: &mut Map<String, Value>) {
     let Some(Value::Object(entries)) = fields.get_mut("binaryData") else { return };
     for value in entries.values_mut() {
         if let Value::String(text) = value {
-            unbroken(text);
+            remove_line_breaks(text);
         }
     }
 }

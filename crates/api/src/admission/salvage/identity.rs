@@ -13,11 +13,11 @@ use crate::{
     spelling::nearest_within,
 };
 
-/// The key under which a rejected document closes what it covers, if it has no valid key of its own: the kind that it
-/// was meant to be, and a name made from its content. None if its own key is valid, or its kind closes nothing.
+/// A key under which a rejected document without a valid key can still block its traffic: its intended kind, and a
+/// name derived from its content. Returns `None` if its own key is valid or its kind blocks nothing.
 pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     let identity = identify(written).ok();
-    let kind = identity.map(|identity| identity.kind).or_else(|| meant_kind(written))?;
+    let kind = identity.map(|identity| identity.kind).or_else(|| intended_kind(written))?;
     let object = repaired(schema_of(kind).filter(|_| is_salvaged(kind))?, written);
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
     let namespace = text("/metadata/namespace").unwrap_or("default");
@@ -33,8 +33,8 @@ pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     Some(ObjectKey::new(kind, namespace.shared(), name))
 }
 
-/// The kind by its name; without one, the kind of this API group that knows most fields of the spec.
-fn meant_kind(written: &Value) -> Option<Kind> {
+/// The intended kind, by name. Without a name, the kind in this API group that knows the most fields of the spec.
+fn intended_kind(written: &Value) -> Option<Kind> {
     let text = |name| written.get(name).and_then(Value::as_str);
     let mut kinds = Kind::ALL.iter().copied();
     if let Some(name) = text("kind") {
@@ -55,6 +55,6 @@ fn meant_kind(written: &Value) -> Option<Kind> {
         Some(fields.iter().filter(|field| spec.contains_key(field.name)).count())
     };
     let in_group = |kind: &Kind| text("apiVersion").is_none_or(|version| version.starts_with(kind.group()));
-    // Of equal ones the last wins, so the list is reversed: HTTPRoute before GRPCRoute.
+    // The last maximum wins, so reverse the list to prefer HTTPRoute over GRPCRoute.
     kinds.rev().filter(in_group).max_by_key(known).filter(|kind| known(kind) > Some(0))
 }

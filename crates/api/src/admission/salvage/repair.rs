@@ -1,4 +1,4 @@
-//! Undoing the mistakes whose intent is plain: misspelt names and values, a missing `-`, missing or extra quotes.
+//! Repairs mistakes whose intent is clear: misspelt names and values, a missing `-`, missing or extra quotes.
 
 use serde_json::{Map, Value};
 
@@ -7,7 +7,7 @@ use crate::{
     spelling::nearest,
 };
 
-/// Brings a value as close to its schema as its text allows. What cannot be repaired stays as it is.
+/// Brings a value as close to its schema as possible. What cannot be repaired is left as it is.
 pub(super) fn repair(schema: &Schema, value: &mut Value) {
     match (&schema.shape, &mut *value) {
         (_, Value::Null) => {}
@@ -28,8 +28,8 @@ pub(super) fn repair(schema: &Schema, value: &mut Value) {
         }
         (Shape::Text(_), Value::Number(_) | Value::Bool(_)) => *value = value.to_string().into(),
         (Shape::Text(limits), Value::String(text)) => {
-            if let Some(meant) = meant_text(limits, text) {
-                *text = meant;
+            if let Some(intended) = intended_text(limits, text) {
+                *text = intended;
             }
         }
         (Shape::Integer(_), Value::String(text)) => {
@@ -46,10 +46,10 @@ fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
     let unknown: Vec<String> = values.keys().filter(|name| !is_known(name)).cloned().collect();
     for name in unknown {
         let absent = fields.iter().map(|field| field.name).filter(|name| !values.contains_key(*name));
-        if let Some(meant) = nearest(&name, absent)
+        if let Some(intended) = nearest(&name, absent)
             && let Some(value) = values.remove(&name)
         {
-            values.insert(meant.to_owned(), value);
+            values.insert(intended.to_owned(), value);
         }
     }
     for field in fields {
@@ -59,8 +59,8 @@ fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
     }
 }
 
-/// The nearest value of an enumeration, or a name without capitals, scheme, port, path and trailing dot.
-fn meant_text(limits: &Text, text: &str) -> Option<String> {
+/// The closest enum value, or a hostname lowercased and stripped of scheme, port, path and trailing dot.
+fn intended_text(limits: &Text, text: &str) -> Option<String> {
     if let Some(values) = &limits.values {
         return nearest(text, values.iter().copied()).map(str::to_owned);
     }

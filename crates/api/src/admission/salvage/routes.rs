@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use super::{field, items, only, readable};
 use crate::{
-    admission::{Findings, examine_cel, structure},
+    admission::{ValidationContext, structure, validate_cel},
     grpc_route::{GrpcHeaderMatch, GrpcMethodMatch},
     hostname::Hostname,
     http_route::{HttpHeaderMatch, HttpMethod, HttpPathMatch, HttpQueryParamMatch},
     kind::Kind,
     names::SectionName,
     references::ParentRef,
-    schema::Described,
+    schema::SchemaType,
 };
 
 /// Filter types that protect nothing.
@@ -24,10 +24,10 @@ const PLAIN_FILTERS: [&str; 6] = [
     "CORS",
 ];
 
-/// Segments of an invalid path that are tried as its prefix: each costs a validation.
+/// The maximum number of segments of an invalid path that are tried as its prefix. Each costs a validation.
 const MAX_SEGMENTS: usize = 8;
 
-/// A route whose hostnames are all unreadable attaches nowhere: without them it would take every host.
+/// A route whose hostnames are all unreadable attaches nowhere, since without them it would match every host.
 pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     let hostnames = readable::<Hostname>(written, "hostnames");
     let has_lost_hosts = hostnames.is_empty() && items(written, "hostnames").next().is_some();
@@ -40,7 +40,7 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules})
 }
 
-/// Of the filters only this is kept: whether one of them may be a protection.
+/// Filters are reduced to whether one of them may be a protection.
 fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     let matches: Vec<Value> = items(written, "matches").map(read_match).collect();
     let name = field::<SectionName>(written, "name");
@@ -77,7 +77,7 @@ fn http_match(written: &Value) -> Value {
     json!({"path": path, "headers": headers, "queryParams": query, "method": method})
 }
 
-/// The path match, and whether all of it could be read; else the longest valid prefix of it.
+/// The path match, or else its longest valid prefix, and whether all of it was readable.
 fn http_path(written: &Value) -> (Value, bool) {
     let Some(value) = written.get("value").unwrap_or(written).as_str() else { return (prefix("/"), false) };
     let value = value.trim();
@@ -123,17 +123,17 @@ fn grpc_match(written: &Value) -> Value {
     json!({"method": method, "headers": headers})
 }
 
-/// Stands for the conditions that were left out. Resolution treats it like any condition of an unknown type: the
-/// match takes nothing, unless its rule is protected.
+/// Stands in for the conditions that were dropped. Resolution treats it like any condition of an unknown type: the
+/// match selects nothing, unless its rule is protected.
 fn unreadable_condition() -> Value {
     json!({"type": "Unreadable", "name": "unreadable", "value": "unreadable"})
 }
 
-fn is_valid<T: Described>(value: &Value) -> bool {
-    let (schema, mut findings) = (T::schema(), Findings::default());
-    structure::examine(&schema, value, &mut findings);
-    if !findings.block_cel {
-        examine_cel(&schema, value, &mut findings);
+fn is_valid<T: SchemaType>(value: &Value) -> bool {
+    let (schema, mut ctx) = (T::schema(), ValidationContext::default());
+    structure::validate(&schema, value, &mut ctx);
+    if !ctx.block_cel {
+        validate_cel(&schema, value, &mut ctx);
     }
-    !findings.refuse()
+    !ctx.has_error()
 }

@@ -9,7 +9,7 @@ use crate::{
     schema::{Field, Integer, List, Schema, Shape, Text, served},
 };
 
-/// Texts of which most limits admit some.
+/// Sample strings. Most string limits accept at least one.
 const TEXTS: &[&str] = &[
     "a",
     "web",
@@ -107,7 +107,7 @@ fn any_value(schema: &Schema) -> BoxedStrategy<Value> {
     prop_oneof![300 => good, 1 => wrong].boxed()
 }
 
-fn any_object_of_ours() -> impl Strategy<Value = Value> {
+fn any_crd_object() -> impl Strategy<Value = Value> {
     let versions = |kind: Kind| kind.versions().iter().map(move |version| (kind, *version));
     let all: Vec<_> = Kind::ALL
         .iter()
@@ -154,18 +154,18 @@ fn cases() -> u32 {
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
 
-    /// What admission lets through fits its Rust type: no type is stricter than its schema.
+    /// Everything that passes validation decodes: no Rust type is stricter than its schema.
     #[test]
-    fn what_is_admitted_can_be_read(value in any_object_of_ours()) {
+    fn valid_objects_decode(value in any_crd_object()) {
         let admitted = admit_stored(value);
         let unreadable = admitted.diagnostics.iter().find(|found| found.rule == &UNREADABLE);
         prop_assert_eq!(unreadable, None);
     }
 
-    /// An object that was written reads back as the same object. (TLSRoutes, TCPRoutes and
-    /// UDPRoutes are written as v1, which may refuse what v1alpha2 lets through.)
+    /// An object survives a round trip. (TLSRoutes, TCPRoutes and UDPRoutes are written as v1, which may reject
+    /// what v1alpha2 accepts.)
     #[test]
-    fn what_is_written_reads_back(value in any_object_of_ours()) {
+    fn objects_round_trip(value in any_crd_object()) {
         let is_alpha = value["apiVersion"].as_str().is_some_and(|version| version.ends_with("v1alpha2"));
         if let (Some(object), false) = (admit_stored(value).object, is_alpha) {
             let again = admit_stored(written(&object).unwrap_or_default());

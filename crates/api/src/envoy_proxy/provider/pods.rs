@@ -1,4 +1,4 @@
-//! Pods of proxies, and who makes them.
+//! The proxies' pods and workloads.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,17 +16,17 @@ use crate::{cel::envoy_proxies as rules, core_shapes::Embedded, schema::object};
 object! {
     /// The Deployment of proxies.
     pub struct DeploymentSettings {
-        /// Changes to what is made.
+        /// A patch to the generated object.
         pub patch: Option<Patch>,
-        /// How many pods; 1 if absent.
+        /// The number of pods; 1 if absent.
         pub replicas: Option<i32>,
-        /// How pods are replaced.
+        /// The rollout strategy.
         pub strategy: Option<Embedded<DeploymentStrategy>>,
         /// The pods.
         pub pod: Option<PodSettings>,
         /// The container of the proxy.
         pub container: Option<ContainerSettings>,
-        /// Containers that run before it.
+        /// Additional init containers.
         pub init_containers as "initContainers": Vec<Embedded<Container>>,
         /// The name of the Deployment.
         pub name: Option<Arc<str>>,
@@ -36,9 +36,9 @@ object! {
 object! {
     /// The DaemonSet of proxies.
     pub struct DaemonSetSettings {
-        /// Changes to what is made.
+        /// A patch to the generated object.
         pub patch: Option<Patch>,
-        /// How pods are replaced.
+        /// The update strategy.
         pub strategy: Option<Embedded<DaemonSetUpdateStrategy>>,
         /// The pods.
         pub pod: Option<PodSettings>,
@@ -56,19 +56,19 @@ object! {
         pub annotations: BTreeMap<Arc<str>, Arc<str>>,
         /// Labels.
         pub labels: BTreeMap<Arc<str>, Arc<str>>,
-        /// As whom they run.
+        /// The pod security context.
         pub security_context as "securityContext": Option<Embedded<PodSecurityContext>>,
-        /// Near or far from what they run.
+        /// Node and pod affinity.
         pub affinity: Option<Embedded<Affinity>>,
-        /// Taints of nodes that they bear.
+        /// Tolerations.
         pub tolerations: Vec<Embedded<Toleration>>,
-        /// Further volumes.
+        /// Additional volumes.
         pub volumes: Vec<Embedded<Volume>>,
-        /// Secrets to fetch images with.
+        /// Image pull secrets.
         pub image_pull_secrets as "imagePullSecrets": Vec<Embedded<LocalObjectReference>>,
-        /// Labels of nodes that they need.
+        /// The node selector.
         pub node_selector as "nodeSelector": BTreeMap<Arc<str>, Arc<str>>,
-        /// How they are spread.
+        /// Topology spread constraints.
         pub topology_spread_constraints as "topologySpreadConstraints":
             Vec<Embedded<TopologySpreadConstraint>>,
         /// Their PriorityClass.
@@ -79,17 +79,17 @@ object! {
 object! {
     /// The container of the proxy.
     pub struct ContainerSettings {
-        /// Further variables of the environment.
+        /// Additional environment variables.
         pub env: Vec<Embedded<EnvVar>>,
-        /// What it may use.
+        /// Resource requests and limits.
         pub resources: Option<Embedded<ResourceRequirements>>,
-        /// As whom it runs.
+        /// The container security context.
         pub security_context as "securityContext": Option<Embedded<SecurityContext>>,
         /// The image.
         pub image: Option<Arc<str>> [.rules(&[&rules::IMAGE_NAME])],
-        /// The image without its tag, which stays.
+        /// The image repository. The default tag is kept.
         pub image_repository as "imageRepository": Option<Arc<str>> [.rules(&[&rules::REPOSITORY_NAME])],
-        /// Further places of volumes.
+        /// Additional volume mounts.
         pub volume_mounts as "volumeMounts": Vec<Embedded<VolumeMount>>,
     }
     rules rules::CONTAINER

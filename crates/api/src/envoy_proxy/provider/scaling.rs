@@ -1,4 +1,4 @@
-//! How many proxies there are.
+//! Autoscaling and disruption budgets for proxies.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use crate::{cel::envoy_proxies as rules, core_shapes::Embedded, quantity::IntOrT
 object! {
     /// The HorizontalPodAutoscaler of proxies.
     pub struct ScalingSettings {
-        /// The least; 1 if absent.
+        /// The minimum number of replicas; 1 if absent.
         pub min_replicas as "minReplicas": Option<i32> [.rules(&[&rules::SOME_REPLICA])],
-        /// The most.
+        /// The maximum number of replicas.
         pub max_replicas as "maxReplicas": i32 [.rules(&[&rules::SOME_REPLICA])],
-        /// By what to choose; 80 % of a processor if there are none.
+        /// The scaling metrics; 80 % CPU utilization if empty.
         pub metrics: Vec<Embedded<MetricSpec>>,
-        /// How fast.
+        /// The scaling behavior.
         pub behavior: Option<Embedded<HorizontalPodAutoscalerBehavior>>,
-        /// Changes to what is made.
+        /// A patch to the generated object.
         pub patch: Option<Patch>,
         /// The name of the HorizontalPodAutoscaler.
         pub name: Option<Arc<str>>,
@@ -29,11 +29,11 @@ object! {
 object! {
     /// The PodDisruptionBudget of proxies.
     pub struct DisruptionBudgetSettings {
-        /// How many must stay, as number or percentage.
+        /// The number or percentage of pods that must stay available.
         pub min_available as "minAvailable": Option<IntOrText>,
-        /// How many may be absent, as number or percentage.
+        /// The number or percentage of pods that may be unavailable.
         pub max_unavailable as "maxUnavailable": Option<IntOrText>,
-        /// Changes to what is made.
+        /// A patch to the generated object.
         pub patch: Option<Patch>,
         /// The name of the PodDisruptionBudget.
         pub name: Option<Arc<str>>,

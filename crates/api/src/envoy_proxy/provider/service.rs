@@ -1,4 +1,4 @@
-//! How proxies are reached, and who they are to the cluster.
+//! The proxies' Service and ServiceAccount.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,18 +19,18 @@ object! {
         pub labels: BTreeMap<Arc<str>, Arc<str>>,
         /// The type of the Service.
         pub service_type as "type": Option<ServiceType> = json!("LoadBalancer"),
-        /// Which load balancers are meant.
+        /// The load balancer class.
         pub load_balancer_class as "loadBalancerClass": Option<Arc<str>>,
-        /// Whether a load balancer gets ports of nodes.
+        /// Whether node ports are allocated for a load balancer.
         pub allocate_load_balancer_node_ports as "allocateLoadBalancerNodePorts": Option<bool>,
-        /// Networks of clients that a load balancer lets in.
+        /// The client CIDRs that a load balancer allows.
         pub load_balancer_source_ranges as "loadBalancerSourceRanges": Vec<Arc<str>>,
-        /// The address of a load balancer: IPv4.
+        /// The load balancer's IPv4 address.
         pub load_balancer_ip as "loadBalancerIP": Option<Arc<str>> [.rules(&[&rules::IPV4_ADDRESS])],
-        /// Whether nodes pass traffic on to each other.
+        /// Whether nodes forward external traffic to pods on other nodes.
         pub external_traffic_policy as "externalTrafficPolicy":
             Option<ExternalTrafficPolicy> = json!("Local"),
-        /// Changes to what is made.
+        /// A patch to the generated object.
         pub patch: Option<Patch>,
         /// The name of the Service.
         pub name: Option<Arc<str>>,
@@ -41,11 +41,11 @@ object! {
 open_enum! {
     /// Types of Services.
     pub enum ServiceType {
-        /// An address of the cluster.
+        /// A cluster IP.
         ClusterIp = "ClusterIP",
-        /// An address of a load balancer.
+        /// An external load balancer.
         LoadBalancer = "LoadBalancer",
-        /// Ports of nodes.
+        /// A port on every node.
         NodePort = "NodePort",
     }
 }
@@ -53,9 +53,9 @@ open_enum! {
 open_enum! {
     /// Where traffic that reaches a node goes.
     pub enum ExternalTrafficPolicy {
-        /// To pods of the node; they see the client's address.
+        /// Only to pods on that node, which preserves the client's address.
         Local = "Local",
-        /// To any.
+        /// To pods on any node.
         Cluster = "Cluster",
     }
 }

@@ -1,4 +1,4 @@
-//! What is logged of requests and connections.
+//! Access log settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -14,7 +14,7 @@ use crate::{
 object! {
     /// Access logs.
     pub struct AccessLog {
-        /// Whether there are none.
+        /// Whether access logging is disabled.
         pub disable: Option<bool>,
         /// The logs; one in JSON to standard output if absent.
         pub settings: Vec<AccessLogSetting> [.items(1, 50)],
@@ -24,34 +24,34 @@ object! {
 object! {
     /// One log.
     pub struct AccessLogSetting {
-        /// How a line is written; in JSON if absent.
+        /// The format of an entry; JSON if absent.
         pub format: Option<Format>,
-        /// CEL expressions over Envoy's attributes, one of which must hold; all lines without any.
+        /// CEL expressions over Envoy's attributes. An entry is logged if any holds, or if there are none.
         pub matches: Vec<Arc<str>> [.max_items(10)],
-        /// Where lines go.
+        /// Where entries are written.
         pub sinks: Vec<Sink> [.items(1, 50)] = crate::schema::Required,
-        /// What lines are about.
+        /// What is logged.
         pub log_type as "type": Option<LogType>,
     }
 }
 
 open_enum! {
-    /// What the lines of an access log are about.
+    /// What an access log records.
     pub enum LogType {
-        /// Connections of clients.
+        /// Downstream connections.
         Listener = "Listener",
         /// Requests.
         Route = "Route",
-        /// Attempts to backends.
+        /// Upstream attempts.
         Upstream = "Upstream",
     }
 }
 
 object! {
-    /// How a line is written.
+    /// The format of an entry.
     #[derive(Eq)]
     pub struct Format {
-        /// As text or JSON; both have a meaning together for OpenTelemetry.
+        /// Text or JSON. Setting both is meaningful only for OpenTelemetry.
         pub format_type as "type": Option<FormatType>,
         /// The line, with command operators.
         pub text: Option<Arc<str>>,
@@ -62,7 +62,7 @@ object! {
 }
 
 open_enum! {
-    /// Forms of lines.
+    /// The formats of entries.
     pub enum FormatType {
         /// Text.
         Text = "Text",
@@ -72,28 +72,28 @@ open_enum! {
 }
 
 object! {
-    /// Where lines go.
+    /// An access log sink.
     pub struct Sink {
-        /// Which of the ways below.
+        /// Which of the fields applies.
         pub sink_type as "type": Option<SinkType>,
-        /// To a service of Envoy's own protocol.
+        /// Envoy's gRPC access log service (ALS).
         pub als: Option<AlsSink>,
-        /// Into a file.
+        /// A file.
         pub file: Option<FileSink>,
-        /// To a service of OpenTelemetry's protocol.
+        /// An OTLP collector.
         pub open_telemetry as "openTelemetry": Option<OpenTelemetryLog>,
     }
     rules rules::ACCESS_LOG_SINK
 }
 
 open_enum! {
-    /// Where lines may go.
+    /// The types of access log sinks.
     pub enum SinkType {
-        /// To a service of Envoy's own protocol.
+        /// Envoy's gRPC access log service (ALS).
         Als = "ALS",
-        /// Into a file.
+        /// A file.
         File = "File",
-        /// To a service of OpenTelemetry's protocol.
+        /// An OTLP collector.
         OpenTelemetry = "OpenTelemetry",
     }
 }
@@ -108,15 +108,15 @@ object! {
 }
 
 object! {
-    /// A service of Envoy's own protocol.
+    /// Envoy's gRPC access log service (ALS).
     pub struct AlsSink {
-        /// A backend, by a field that is no longer taken.
+        /// The deprecated single backend, which is no longer accepted.
         pub backend_ref as "backendRef": Option<SinkBackendRef>,
-        /// Where it is.
+        /// The service's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// Connections to it.
+        /// The settings for connections to it.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
-        /// Headers that are logged as well.
+        /// Additional headers to log.
         pub http: Option<AlsHeaders>,
         /// The name of the log.
         pub log_name as "logName": Option<Arc<str>> [.min_length(1)],
@@ -127,7 +127,7 @@ object! {
 }
 
 open_enum! {
-    /// What a service of Envoy's own protocol is told of.
+    /// What an access log service receives.
     pub enum AlsType {
         /// Requests.
         Http = "HTTP",
@@ -137,36 +137,36 @@ open_enum! {
 }
 
 object! {
-    /// Headers that are logged as well.
+    /// Additional headers to log.
     #[derive(Eq)]
     pub struct AlsHeaders {
-        /// Of the request.
+        /// Request headers.
         pub request_headers as "requestHeaders": Vec<Arc<str>>,
-        /// Of the response.
+        /// Response headers.
         pub response_headers as "responseHeaders": Vec<Arc<str>>,
-        /// Of the response's end.
+        /// Response trailers.
         pub response_trailers as "responseTrailers": Vec<Arc<str>>,
     }
 }
 
 object! {
-    /// A service of OpenTelemetry's protocol.
+    /// An OTLP collector for access logs.
     pub struct OpenTelemetryLog {
-        /// A backend, by a field that is no longer taken.
+        /// The deprecated single backend, which is no longer accepted.
         pub backend_ref as "backendRef": Option<SinkBackendRef>,
-        /// Where it is.
+        /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// Connections to it.
+        /// The settings for connections to it.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
-        /// Headers to send along.
+        /// Additional request headers.
         pub headers: Vec<SinkHeader> [.items(1, 32)],
-        /// Where it is, by an older field.
+        /// The collector's host. Deprecated in favour of `backendRefs`.
         pub host: Option<Arc<str>>,
-        /// Its port, by an older field.
+        /// The collector's port. Deprecated in favour of `backendRefs`.
         pub port: Option<i32> [.min(0)] = json!(4317),
-        /// What is said of this proxy.
+        /// Resource attributes that describe this proxy.
         pub resource_attributes as "resourceAttributes": BTreeMap<Arc<str>, Arc<str>>,
-        /// What is said of this proxy, by an older field.
+        /// The older name of `resourceAttributes`.
         pub resources: BTreeMap<Arc<str>, Arc<str>>,
     }
     rules rules::OPEN_TELEMETRY_LOG

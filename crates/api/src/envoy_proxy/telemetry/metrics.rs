@@ -1,4 +1,4 @@
-//! What is counted.
+//! Metrics settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,61 +9,61 @@ use crate::{
     cel::telemetry as rules,
     cluster_settings::ClusterSettings,
     quantity::ByteQuantity,
-    schema::{Described, ReadError, Schema, object, open_enum, serde_by_value},
+    schema::{ReadError, Schema, SchemaType, object, open_enum, serde_by_value},
 };
 
 object! {
-    /// What is counted.
+    /// Metrics settings.
     pub struct Metrics {
-        /// Whether Prometheus may ask.
+        /// The Prometheus endpoint.
         pub prometheus: Option<Prometheus>,
         /// Where metrics are sent.
         pub sinks: Vec<MetricSink> [.max_items(16)],
-        /// Further metrics of Envoy to keep.
+        /// Additional Envoy stats to keep.
         pub matches: Vec<StringMatch>,
-        /// Whether hosts are counted one by one.
+        /// Whether to keep stats per virtual host.
         pub enable_virtual_host_stats as "enableVirtualHostStats": Option<bool>,
-        /// Whether endpoints are counted one by one.
+        /// Whether to keep stats per endpoint.
         pub enable_per_endpoint_stats as "enablePerEndpointStats": Option<bool>,
-        /// Whether sizes of requests and responses are counted.
+        /// Whether to keep histograms of request and response sizes.
         pub enable_request_response_sizes_stats as "enableRequestResponseSizesStats": Option<bool>,
-        /// Whether calls of gRPC are counted.
+        /// Whether to keep gRPC stats.
         pub enable_grpc_stats as "enableGRPCStats": Option<bool>,
-        /// What the metrics of a route's backends are called, with operators.
+        /// The name of a route's cluster stats, with command operators.
         pub cluster_stat_name as "clusterStatName": Option<Arc<str>>,
     }
 }
 
 object! {
-    /// Metrics for Prometheus.
+    /// The Prometheus endpoint.
     #[derive(Eq)]
     pub struct Prometheus {
-        /// Whether there are none.
+        /// Whether it is disabled.
         pub disable: Option<bool>,
-        /// How the answer is compressed.
+        /// The compression of its responses.
         pub compression: Option<Compression>,
     }
 }
 
 object! {
-    /// How an answer is compressed.
+    /// Response compression.
     #[derive(Eq)]
     pub struct Compression {
-        /// By which algorithm.
+        /// The algorithm.
         pub compression_type as "type": CompressionType,
-        /// Settings of Brotli: there are none.
+        /// Brotli settings, of which there are none.
         pub brotli: Option<NoSettings>,
-        /// Settings of gzip: there are none.
+        /// gzip settings, of which there are none.
         pub gzip: Option<NoSettings>,
-        /// Settings of Zstandard: there are none.
+        /// Zstandard settings, of which there are none.
         pub zstd: Option<NoSettings>,
-        /// Answers of fewer bytes stay as they are.
+        /// Smaller responses are not compressed.
         pub min_content_length as "minContentLength": Option<ByteQuantity>,
     }
 }
 
 open_enum! {
-    /// Algorithms of compression.
+    /// Compression algorithms.
     pub enum CompressionType {
         /// gzip.
         Gzip = "Gzip",
@@ -78,7 +78,7 @@ open_enum! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoSettings;
 
-impl Described for NoSettings {
+impl SchemaType for NoSettings {
     fn schema() -> Schema {
         Schema::object(Vec::new(), &[])
     }
@@ -100,9 +100,9 @@ serde_by_value!(NoSettings);
 object! {
     /// Where metrics are sent.
     pub struct MetricSink {
-        /// Which of the ways below.
+        /// Which of the fields applies.
         pub sink_type as "type": MetricSinkType = json!("OpenTelemetry"),
-        /// To a service of OpenTelemetry's protocol.
+        /// An OTLP collector.
         pub open_telemetry as "openTelemetry": Option<OpenTelemetryMetrics>,
     }
     rules rules::METRIC_SINK
@@ -111,57 +111,57 @@ object! {
 open_enum! {
     /// Where metrics may be sent.
     pub enum MetricSinkType {
-        /// To a service of OpenTelemetry's protocol.
+        /// An OTLP collector.
         OpenTelemetry = "OpenTelemetry",
     }
 }
 
 object! {
-    /// A service of OpenTelemetry's protocol.
+    /// An OTLP collector for metrics.
     pub struct OpenTelemetryMetrics {
-        /// A backend, by a field that is no longer taken.
+        /// The deprecated single backend, which is no longer accepted.
         pub backend_ref as "backendRef": Option<SinkBackendRef>,
-        /// Where it is.
+        /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// Connections to it.
+        /// The settings for connections to it.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
-        /// Headers to send along.
+        /// Additional request headers.
         pub headers: Vec<SinkHeader> [.items(1, 32)],
-        /// Where it is, by an older field.
+        /// The collector's host. Deprecated in favour of `backendRefs`.
         pub host: Option<Arc<str>>,
-        /// Its port, by an older field.
+        /// The collector's port. Deprecated in favour of `backendRefs`.
         pub port: Option<i32> [.range(0, 65_535)] = json!(4317),
-        /// Whether counters are sent as differences.
+        /// Whether counters are reported as deltas.
         pub report_counters_as_deltas as "reportCountersAsDeltas": Option<bool>,
-        /// Whether histograms are sent as differences.
+        /// Whether histograms are reported as deltas.
         pub report_histograms_as_deltas as "reportHistogramsAsDeltas": Option<bool>,
-        /// What is said of this proxy.
+        /// Resource attributes that describe this proxy.
         pub resource_attributes as "resourceAttributes": BTreeMap<Arc<str>, Arc<str>>,
     }
     rules rules::OPEN_TELEMETRY_METRICS
 }
 
 object! {
-    /// A text, or what a text is like.
+    /// A string matcher.
     #[derive(Eq)]
     pub struct StringMatch {
         /// How it is compared.
         pub match_type as "type": Option<StringMatchType> = json!("Exact"),
-        /// The text, its beginning, its end or its pattern.
+        /// The string, prefix, suffix or regular expression.
         pub value: Arc<str> [.lengths(1, 1024)],
     }
 }
 
 open_enum! {
-    /// How a text is compared.
+    /// How a string is matched.
     pub enum StringMatchType {
-        /// It is this.
+        /// The whole string.
         Exact = "Exact",
-        /// It begins so.
+        /// Its prefix.
         Prefix = "Prefix",
-        /// It ends so.
+        /// Its suffix.
         Suffix = "Suffix",
-        /// It matches.
+        /// By a regular expression.
         RegularExpression = "RegularExpression",
     }
 }

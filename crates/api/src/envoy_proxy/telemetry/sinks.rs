@@ -1,4 +1,4 @@
-//! What all ways of sending telemetry share.
+//! Types shared by all telemetry sinks.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 object! {
-    /// A backend that telemetry is sent to, and its share.
+    /// A weighted backend that telemetry is sent to.
     #[derive(Eq)]
     pub struct SinkBackend {
         /// The group of the backend; the core group by default.
@@ -26,7 +26,7 @@ object! {
         pub namespace: Option<Namespace>,
         /// The port of the backend.
         pub port: Option<PortNumber>,
-        /// Its share, relative to the sum of weights.
+        /// Its weight.
         pub weight: u32 [.range(0, 1_000_000)] = json!(1),
         /// Whether it is used only when others are unhealthy.
         pub fallback: Option<bool>,
@@ -35,7 +35,7 @@ object! {
 }
 
 object! {
-    /// A backend by a field that is no longer taken.
+    /// The deprecated single backend of a sink, which is no longer accepted.
     #[derive(Eq)]
     pub struct SinkBackendRef {
         /// The group of the backend; the core group by default.
@@ -53,7 +53,7 @@ object! {
 }
 
 object! {
-    /// A header to send along.
+    /// An additional request header.
     #[derive(Eq)]
     pub struct SinkHeader {
         /// Its name.

@@ -1,4 +1,4 @@
-//! What is traced.
+//! Tracing settings.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -13,35 +13,35 @@ use crate::{
 };
 
 object! {
-    /// What is traced.
+    /// Tracing settings.
     pub struct Tracing {
-        /// Where traces go.
+        /// The tracing provider.
         pub provider: TracingProvider,
-        /// The share of requests, in percent; 100 if absent.
+        /// The percentage of requests that are sampled; 100 if absent.
         pub sampling_rate as "samplingRate": Option<u32> [.range(0, 100)],
-        /// The share of requests, as fraction.
+        /// The same as a fraction.
         pub sampling_fraction as "samplingFraction": Option<Fraction>,
-        /// The share of requests that ask for it themselves.
+        /// The fraction of client-forced traces that are sampled.
         pub client_sampling_fraction as "clientSamplingFraction": Option<Fraction>,
-        /// The most of all that would be traced.
+        /// The upper bound on the fraction sampled, after all other checks.
         pub overall_sampling_fraction as "overallSamplingFraction": Option<Fraction>,
-        /// Tags, each from a source of its own.
+        /// Custom tags, each with its own source.
         pub custom_tags as "customTags": BTreeMap<Arc<str>, CustomTag>,
         /// Tags, with command operators.
         pub tags: BTreeMap<Arc<str>, Arc<str>>,
-        /// What spans are called.
+        /// Span names.
         pub span_name as "spanName": Option<SpanName>,
     }
     rules rules::TRACING
 }
 
 object! {
-    /// What spans are called, with command operators.
+    /// Span names, with command operators.
     #[derive(Eq)]
     pub struct SpanName {
-        /// Those of requests to backends.
+        /// The name of client spans, for upstream requests.
         pub client: Arc<str>,
-        /// Those of requests of clients.
+        /// The name of server spans, for downstream requests.
         pub server: Arc<str>,
     }
 }
@@ -50,13 +50,13 @@ object! {
     /// A tag from a source.
     #[derive(Eq)]
     pub struct CustomTag {
-        /// Which of the sources below.
+        /// Which of the fields applies.
         pub tag_type as "type": CustomTagType = json!("Literal"),
-        /// A text.
+        /// A literal value.
         pub literal: Option<LiteralTag>,
-        /// A variable of the environment.
+        /// An environment variable.
         pub environment: Option<NamedTag>,
-        /// A header of the request.
+        /// A request header.
         pub request_header as "requestHeader": Option<NamedTag>,
     }
 }
@@ -64,17 +64,17 @@ object! {
 open_enum! {
     /// Sources of tags.
     pub enum CustomTagType {
-        /// A text.
+        /// A literal value.
         Literal = "Literal",
-        /// A variable of the environment.
+        /// An environment variable.
         Environment = "Environment",
-        /// A header of the request.
+        /// A request header.
         RequestHeader = "RequestHeader",
     }
 }
 
 object! {
-    /// A tag that is the same for all.
+    /// A tag with a literal value.
     #[derive(Eq)]
     pub struct LiteralTag {
         /// Its value.
@@ -83,7 +83,7 @@ object! {
 }
 
 object! {
-    /// A tag by name of its source.
+    /// A tag read from a named header or environment variable.
     #[derive(Eq)]
     pub struct NamedTag {
         /// The name.
@@ -94,21 +94,21 @@ object! {
 }
 
 object! {
-    /// Where traces go.
+    /// A tracing provider.
     pub struct TracingProvider {
-        /// By which protocol.
+        /// Its protocol.
         pub provider_type as "type": TracingProviderType = json!("OpenTelemetry"),
-        /// A backend, by a field that is no longer taken.
+        /// The deprecated single backend, which is no longer accepted.
         pub backend_ref as "backendRef": Option<SinkBackendRef>,
-        /// Where it is.
+        /// The collector's backends.
         pub backend_refs as "backendRefs": Vec<SinkBackend> [.max_items(16)],
-        /// Connections to it.
+        /// The settings for connections to it.
         pub backend_settings as "backendSettings": Option<ClusterSettings>,
-        /// Where it is, by an older field.
+        /// The collector's host. Deprecated in favour of `backendRefs`.
         pub host: Option<Arc<str>>,
-        /// Its port, by an older field.
+        /// The collector's port. Deprecated in favour of `backendRefs`.
         pub port: Option<i32> [.min(0)] = json!(4317),
-        /// What this proxy is called.
+        /// The service name in spans.
         pub service_name as "serviceName": Option<Arc<str>> [.rules(&[&rules::SERVICE_NAME])],
         /// Settings of OpenTelemetry.
         pub open_telemetry as "openTelemetry": Option<OpenTelemetryTraces>,
@@ -119,7 +119,7 @@ object! {
 }
 
 open_enum! {
-    /// Protocols of traces.
+    /// Tracing protocols.
     pub enum TracingProviderType {
         /// OpenTelemetry.
         OpenTelemetry = "OpenTelemetry",
@@ -131,55 +131,55 @@ open_enum! {
 }
 
 object! {
-    /// Traces of OpenTelemetry.
+    /// OpenTelemetry tracing settings.
     #[derive(Eq)]
     pub struct OpenTelemetryTraces {
-        /// Headers to send along.
+        /// Additional request headers.
         pub headers: Vec<SinkHeader> [.items(1, 32)],
-        /// What is said of this proxy.
+        /// Resource attributes that describe this proxy.
         pub resource_attributes as "resourceAttributes": BTreeMap<Arc<str>, Arc<str>>,
-        /// Who decides what is traced.
+        /// The sampler.
         pub sampler: Option<Sampler>,
     }
 }
 
 object! {
-    /// Who decides what is traced.
+    /// An OpenTelemetry sampler.
     #[derive(Eq)]
     pub struct Sampler {
-        /// By which rule.
+        /// Its type.
         pub sampler_type as "type": SamplerType = json!("AlwaysOn"),
-        /// The share of traces.
+        /// The fraction of traces that are sampled.
         pub sampling_percentage as "samplingPercentage": Option<Fraction>,
     }
     rules rules::SAMPLER
 }
 
 open_enum! {
-    /// Rules of sampling.
+    /// The types of samplers.
     pub enum SamplerType {
-        /// All.
+        /// Samples everything.
         AlwaysOn = "AlwaysOn",
-        /// None.
+        /// Samples nothing.
         AlwaysOff = "AlwaysOff",
-        /// A share, by the trace's identifier.
+        /// Samples a fraction, by trace ID.
         TraceIdRatio = "TraceIdRatio",
-        /// As whoever sent the request; all without it.
+        /// Follows the parent span, and samples everything without one.
         ParentBasedAlwaysOn = "ParentBasedAlwaysOn",
-        /// As whoever sent the request; none without it.
+        /// Follows the parent span, and samples nothing without one.
         ParentBasedAlwaysOff = "ParentBasedAlwaysOff",
-        /// As whoever sent the request; a share without it.
+        /// Follows the parent span, and samples a fraction without one.
         ParentBasedTraceIdRatio = "ParentBasedTraceIdRatio",
     }
 }
 
 object! {
-    /// Traces of Zipkin.
+    /// Zipkin tracing settings.
     #[derive(Eq)]
     pub struct Zipkin {
-        /// Whether identifiers have 128 bits.
+        /// Whether trace IDs have 128 bits.
         pub enable_128_bit_trace_id as "enable128BitTraceId": Option<bool>,
-        /// Whether client and server have spans of their own.
+        /// Whether client and server have separate spans.
         pub disable_shared_span_context as "disableSharedSpanContext": Option<bool>,
     }
 }

@@ -1,8 +1,8 @@
-//! Objects of kinds that are not read, and what they target.
+//! Objects of unsupported kinds, and what they target.
 //!
 //! Another implementation's policy may protect what it targets, so it is never just a note (semantics §4, rule 6).
-//! Admission sees one object at a time and warns of every such policy; [`check_targets`] then keeps the warning where a
-//! target exists.
+//! Admission sees one object at a time and warns about every such policy. [`check_targets`] then keeps the warning
+//! only if a target exists.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -18,12 +18,12 @@ use crate::{
     object::Object,
 };
 
-/// Targets that a message names at most.
+/// The maximum number of targets named in a message.
 const NAMED_TARGETS: usize = 5;
 /// Labels of a Gateway's pods (GEP-1762, and Istio's earlier name), by which workload selectors find it.
 const GATEWAY_LABELS: [&str; 2] = ["gateway.networking.k8s.io/gateway-name", "istio.io/gateway-name"];
 
-/// What an object of a kind that is not read attaches to.
+/// The target of an object of an unsupported kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Target {
     /// One object.
@@ -32,7 +32,7 @@ pub enum Target {
     Selected {
         /// Their kind.
         kind: Kind,
-        /// Their namespace; none if they may be in any.
+        /// Their namespace, or `None` for any.
         namespace: Option<String>,
         /// The label selector, as JSON.
         selector: String,
@@ -48,7 +48,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// The targets in `spec.target*`, `spec.parentRef*` and workload selectors, as far as they are of kinds that are served.
+/// The targets in `spec.target*`, `spec.parentRef*` and workload selectors, limited to kinds that we serve.
 pub(crate) fn targets(object: &Map<String, Value>) -> Vec<Target> {
     let namespace =
         object.get("metadata").and_then(|metadata| text(metadata, "namespace")).unwrap_or("default");
@@ -73,7 +73,7 @@ fn text<'a>(value: &'a Value, field: &str) -> Option<&'a str> {
     value.get(field)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// A reference by name or, without one, by labels. An absent group is taken for the kind's own.
+/// A reference by name or, without one, by labels. An absent group defaults to the kind's own.
 fn reference(entry: &Value, default_kind: Option<&str>, namespace: &str) -> Option<Target> {
     let name = text(entry, "kind").or(default_kind)?;
     let kind = Kind::ALL.iter().copied().find(|kind| kind.as_str().eq_ignore_ascii_case(name))?;
@@ -104,7 +104,7 @@ fn gateway_of_pods(selector: &Value, namespace: &str) -> Option<Target> {
     Some(Target::Named(ObjectKey::new(Kind::Gateway, namespace, name)))
 }
 
-/// Adds an object's targets to the diagnostic that says its kind is not read, and makes a note a warning.
+/// Adds an object's targets to its "kind is not read" diagnostic, and raises a note to a warning.
 pub(crate) fn with_targets(diagnostic: Diagnostic, object: &Value) -> Diagnostic {
     let targets = object.as_object().map(targets).unwrap_or_default();
     if targets.is_empty() || ![&KIND_NOT_READ, &KIND_WITHOUT_EFFECT].contains(&diagnostic.rule) {
@@ -122,13 +122,13 @@ fn no_effect_on(not_read: &str, targets: &[impl ToString]) -> String {
     format!("{not_read}{NO_EFFECT_ON}{}{more}", names.join(", "))
 }
 
-/// Makes each warning about a policy that is not read name those of its targets that are among `objects`. If there are
-/// none, it becomes a note.
+/// Narrows each warning about an unsupported policy to those targets that are among `objects`. If there are none,
+/// it becomes a note.
 pub fn check_targets<'a>(
     diagnostics: &mut [Diagnostic],
     objects: impl Iterator<Item = (&'a ObjectKey, &'a Object)>,
 ) {
-    // The targets of policies that are only counted are not known, so their count stays a warning.
+    // The targets of policies in a summary are not known, so the summary stays a warning.
     let is_policy = |found: &&mut Diagnostic| found.rule == &POLICY_NOT_READ && found.omitted == 0;
     let mut policies = diagnostics.iter_mut().filter(is_policy).peekable();
     if policies.peek().is_none() {
@@ -153,7 +153,7 @@ pub fn check_targets<'a>(
 
 type Index<'a> = BTreeMap<Kind, BTreeMap<&'a ObjectKey, &'a Object>>;
 
-/// The first objects that a target stands for. A selector that cannot be read selects all.
+/// The first objects that a target matches. An unreadable selector matches all.
 fn find<'a>(target: &Target, index: &Index<'a>) -> Vec<&'a ObjectKey> {
     match target {
         Target::Named(key) => index
@@ -185,8 +185,8 @@ mod tests {
     use super::*;
     use crate::admit;
 
-    /// What is said of a policy with this spec, beside a Gateway `web` and a labelled HTTPRoute `admin`.
-    fn finding(spec: &Value) -> String {
+    /// The diagnostics for a policy with this spec, next to a Gateway `web` and a labelled HTTPRoute `admin`.
+    fn diagnostics(spec: &Value) -> String {
         let ours = |kind: &str, metadata: Value, spec: Value| {
             let api_version = "gateway.networking.k8s.io/v1";
             let object =
@@ -227,7 +227,7 @@ mod tests {
         ] {
             let expected =
                 "warning[PC0261] Auth/p kind: Auth of group example.com is not read, so it has no effect on";
-            assert_eq!(finding(&spec), format!("{expected} {target}"), "{spec}");
+            assert_eq!(diagnostics(&spec), format!("{expected} {target}"), "{spec}");
         }
     }
 
@@ -242,7 +242,7 @@ mod tests {
             json!({"target": {"name": "web"}}),
         ] {
             assert_eq!(
-                finding(&spec),
+                diagnostics(&spec),
                 "info[PC0201] Auth/p kind: Auth of group example.com is not read",
                 "{spec}"
             );

@@ -1,7 +1,7 @@
-//! Reading JSON into a type of k8s-openapi while watching which fields the type knows.
+//! Deserializes JSON into a k8s-openapi type while tracking the current path and unknown fields.
 //!
-//! Those types ignore unknown fields, and tell serde the fields that they know; so a deserializer
-//! between JSON and type sees both.
+//! Those types ignore unknown fields, but they tell serde which fields they know. So a wrapping deserializer can
+//! compare the two.
 
 use serde::{
     de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor},
@@ -10,24 +10,25 @@ use serde::{
 use serde_json::{Error, Map, Value, map};
 
 use crate::{
-    admission::{Findings, prune, rules::WRONG_TYPE, structure},
+    admission::{ValidationContext, prune, rules::WRONG_TYPE, structure},
     diagnostic::Diagnostic,
     field_path::{FieldPath, Step},
-    schema::{misfit, wanted},
+    schema::{expected_type, type_error_message},
 };
 
-/// Reads a value, warns of unknown fields, and reports where and why it does not fit.
-pub(super) fn read<T: DeserializeOwned>(value: &Value, findings: &mut Findings) -> Option<T> {
-    match T::deserialize(Watched { value, findings }) {
+/// Decodes a value, warns about unknown fields, and reports where and why decoding fails.
+pub(super) fn read<T: DeserializeOwned>(value: &Value, ctx: &mut ValidationContext) -> Option<T> {
+    match T::deserialize(TrackingDeserializer { value, ctx }) {
         Ok(object) => Some(object),
         Err(error) => {
-            // Whoever fails leaves the path where it is.
-            let path = std::mem::replace(&mut findings.path, FieldPath::ROOT);
+            // On failure, the path is left pointing at the offending value.
+            let path = std::mem::replace(&mut ctx.path, FieldPath::ROOT);
             let error = error.to_string();
             let found = at(value, &path).unwrap_or(&Value::Null);
-            let hint = wanted(&error).and_then(|wanted| structure::spelling_hint(wanted, found));
-            let diagnostic = Diagnostic::new(&WRONG_TYPE, path, misfit(&error, found));
-            findings.push(match hint {
+            let hint = expected_type(&error)
+                .and_then(|expected_type| structure::spelling_hint(expected_type, found));
+            let diagnostic = Diagnostic::new(&WRONG_TYPE, path, type_error_message(&error, found));
+            ctx.push(match hint {
                 Some(hint) => diagnostic.with_hint(hint),
                 None => diagnostic,
             });
@@ -43,19 +44,19 @@ fn at<'a>(value: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-struct Watched<'de, 'f> {
+struct TrackingDeserializer<'de, 'f> {
     value: &'de Value,
-    findings: &'f mut Findings,
+    ctx: &'f mut ValidationContext,
 }
 
-impl<'de> Deserializer<'de> for Watched<'de, '_> {
+impl<'de> Deserializer<'de> for TrackingDeserializer<'de, '_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.value {
-            Value::Object(fields) => visitor.visit_map(Entries::of(fields, Step::Key, self.findings)),
+            Value::Object(fields) => visitor.visit_map(Entries::of(fields, Step::Key, self.ctx)),
             Value::Array(items) => {
-                visitor.visit_seq(Items { items: items.iter().enumerate(), findings: self.findings })
+                visitor.visit_seq(Items { items: items.iter().enumerate(), ctx: self.ctx })
             }
             other => other.deserialize_any(visitor),
         }
@@ -84,9 +85,9 @@ impl<'de> Deserializer<'de> for Watched<'de, '_> {
     ) -> Result<V::Value, Error> {
         let Value::Object(fields) = self.value else { return self.deserialize_any(visitor) };
         for name in fields.keys().filter(|name| !known.contains(&name.as_str())) {
-            prune::report_unknown(name, known.iter().copied(), self.findings);
+            prune::report_unknown(name, known.iter().copied(), self.ctx);
         }
-        visitor.visit_map(Entries::of(fields, Step::Field, self.findings))
+        visitor.visit_map(Entries::of(fields, Step::Field, self.ctx))
     }
 
     forward_to_deserialize_any! {
@@ -100,16 +101,16 @@ struct Entries<'de, 'f> {
     entries: map::Iter<'de>,
     next: Option<(&'de str, &'de Value)>,
     step: fn(std::sync::Arc<str>) -> Step,
-    findings: &'f mut Findings,
+    ctx: &'f mut ValidationContext,
 }
 
 impl<'de, 'f> Entries<'de, 'f> {
     fn of(
         fields: &'de Map<String, Value>,
         step: fn(std::sync::Arc<str>) -> Step,
-        findings: &'f mut Findings,
+        ctx: &'f mut ValidationContext,
     ) -> Self {
-        Self { entries: fields.iter(), next: None, step, findings }
+        Self { entries: fields.iter(), next: None, step, ctx }
     }
 }
 
@@ -123,9 +124,9 @@ impl<'de> MapAccess<'de> for Entries<'de, '_> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
         let (key, value) = self.next.take().unwrap_or(("", &Value::Null));
-        self.findings.path.push((self.step)(key.into()));
-        let read = seed.deserialize(Watched { value, findings: self.findings })?;
-        self.findings.path.pop();
+        self.ctx.path.push((self.step)(key.into()));
+        let read = seed.deserialize(TrackingDeserializer { value, ctx: self.ctx })?;
+        self.ctx.path.pop();
         Ok(read)
     }
 }
@@ -133,7 +134,7 @@ impl<'de> MapAccess<'de> for Entries<'de, '_> {
 /// The items of a list.
 struct Items<'de, 'f> {
     items: std::iter::Enumerate<std::slice::Iter<'de, Value>>,
-    findings: &'f mut Findings,
+    ctx: &'f mut ValidationContext,
 }
 
 impl<'de> SeqAccess<'de> for Items<'de, '_> {
@@ -141,13 +142,13 @@ impl<'de> SeqAccess<'de> for Items<'de, '_> {
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         let Some((index, value)) = self.items.next() else { return Ok(None) };
-        self.findings.path.push(Step::Index(index));
-        let read = seed.deserialize(Watched { value, findings: self.findings })?;
-        self.findings.path.pop();
+        self.ctx.path.push(Step::Index(index));
+        let read = seed.deserialize(TrackingDeserializer { value, ctx: self.ctx })?;
+        self.ctx.path.pop();
         Ok(Some(read))
     }
 
-    /// Without it a list of one port or endpoint has room for four, for as long as its object lives.
+    /// Without this, a list of one port or endpoint would keep capacity for four as long as its object lives.
     fn size_hint(&self) -> Option<usize> {
         Some(self.items.len())
     }

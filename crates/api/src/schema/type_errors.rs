@@ -1,13 +1,13 @@
-//! What serde says of a value that does not fit a type, in the words of YAML.
+//! Rephrases serde's type errors in YAML terms.
 //!
-//! The types of k8s-openapi read themselves by serde, whose errors name Rust's types (`expected i32`).
+//! The k8s-openapi types are decoded by serde, whose errors name Rust types (`expected i32`).
 
 use serde_json::Value;
 
 use super::type_of;
 
-/// What a type wants, by what serde says that it expected; none where that is no type of JSON.
-pub(crate) fn wanted(error: &str) -> Option<&'static str> {
+/// The JSON type that a serde error expected, if it names one.
+pub(crate) fn expected_type(error: &str) -> Option<&'static str> {
     let (_, expected) = error.split_once(", expected ")?;
     let expected = expected.split(" at line ").next()?;
     match expected {
@@ -18,21 +18,21 @@ pub(crate) fn wanted(error: &str) -> Option<&'static str> {
         "IntOrString" => Some("an integer or a string"),
         "a sequence" => Some("a list"),
         "a map" => Some("an object"),
-        // The name of a type of several fields.
+        // The name of a struct.
         other if other.chars().all(char::is_alphanumeric) => Some("an object"),
         _ => None,
     }
 }
 
-/// What is wrong with the value that was found where serde failed.
-pub(crate) fn misfit(error: &str, found: &Value) -> String {
+/// Our message for a serde error about the value `found`.
+pub(crate) fn type_error_message(error: &str, found: &Value) -> String {
     if let Some(field) = error.strip_prefix("missing field `") {
         return format!("{} is required", field.split('`').next().unwrap_or_default());
     }
-    match wanted(error) {
+    match expected_type(error) {
         Some("an integer") if found.is_i64() || found.is_u64() => format!("{found} is out of range"),
-        Some(wanted) => format!("must be {wanted}, not {}", type_of(found)),
-        None => "has a form that the field does not take".to_owned(),
+        Some(expected_type) => format!("must be {expected_type}, not {}", type_of(found)),
+        None => "has an invalid format".to_owned(),
     }
 }
 
@@ -45,45 +45,51 @@ mod tests {
 
     use super::*;
 
-    fn said<T: DeserializeOwned + std::fmt::Debug>(object: &Value, at: &str) -> String {
+    fn message<T: DeserializeOwned + std::fmt::Debug>(object: &Value, at: &str) -> String {
         let error = T::deserialize(object).expect_err("it does not fit").to_string();
-        misfit(&error, object.pointer(at).unwrap_or(&Value::Null))
+        type_error_message(&error, object.pointer(at).unwrap_or(&Value::Null))
     }
 
-    /// Each of these is what serde said in words such as `expected i32`.
+    /// For each of these, serde says something like `expected i32`.
     #[test]
-    fn a_value_that_does_not_fit_is_told_in_the_words_of_yaml() {
+    fn type_errors_are_reported_in_yaml_terms() {
         let service = |port: Value| json!({"apiVersion": "v1", "kind": "Service", "spec": {"ports": [port]}});
         let port = "/spec/ports/0/port";
-        assert_eq!(said::<Service>(&service(json!({"port": "x"})), port), "must be an integer, not a string");
-        assert_eq!(said::<Service>(&service(json!({"port": 1.5})), port), "must be an integer, not a number");
-        let huge = service(json!({"port": 99_999_999_999_u64}));
-        assert_eq!(said::<Service>(&huge, port), "99999999999 is out of range");
         assert_eq!(
-            said::<Service>(&service(json!({"port": 1, "targetPort": true})), "/spec/ports/0/targetPort"),
+            message::<Service>(&service(json!({"port": "x"})), port),
+            "must be an integer, not a string"
+        );
+        assert_eq!(
+            message::<Service>(&service(json!({"port": 1.5})), port),
+            "must be an integer, not a number"
+        );
+        let huge = service(json!({"port": 99_999_999_999_u64}));
+        assert_eq!(message::<Service>(&huge, port), "99999999999 is out of range");
+        assert_eq!(
+            message::<Service>(&service(json!({"port": 1, "targetPort": true})), "/spec/ports/0/targetPort"),
             "must be an integer or a string, not a boolean"
         );
         assert_eq!(
-            said::<Service>(&service(json!("80")), "/spec/ports/0"),
+            message::<Service>(&service(json!("80")), "/spec/ports/0"),
             "must be an object, not a string"
         );
         let spec = |spec: Value| json!({"apiVersion": "v1", "kind": "Service", "spec": spec});
         assert_eq!(
-            said::<Service>(&spec(json!({"ports": 80})), "/spec/ports"),
+            message::<Service>(&spec(json!({"ports": 80})), "/spec/ports"),
             "must be a list, not an integer"
         );
         assert_eq!(
-            said::<Service>(&spec(json!({"selector": "a"})), "/spec/selector"),
+            message::<Service>(&spec(json!({"selector": "a"})), "/spec/selector"),
             "must be an object, not a string"
         );
         assert_eq!(
-            said::<ObjectMeta>(&json!({"labels": {"a": 1}}), "/labels/a"),
+            message::<ObjectMeta>(&json!({"labels": {"a": 1}}), "/labels/a"),
             "must be a string, not an integer"
         );
         assert_eq!(
-            said::<ObjectMeta>(&json!({"creationTimestamp": "now"}), "/creationTimestamp"),
-            "has a form that the field does not take"
+            message::<ObjectMeta>(&json!({"creationTimestamp": "now"}), "/creationTimestamp"),
+            "has an invalid format"
         );
-        assert_eq!(misfit("missing field `port`", &Value::Null), "port is required");
+        assert_eq!(type_error_message("missing field `port`", &Value::Null), "port is required");
     }
 }

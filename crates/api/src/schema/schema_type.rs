@@ -1,4 +1,4 @@
-//! [`Described`]: types that tell their schema and read and write themselves.
+//! [`SchemaType`]: types that have a schema, and decode and encode themselves.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
@@ -6,19 +6,19 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use super::misfit::misfit;
+use super::type_errors::type_error_message;
 use super::{Integer, List, Schema, Shape, Text, TextFormat, Unique};
 use crate::{
     field_path::{FieldPath, Step},
-    recent,
+    intern::intern,
     text::TextLimits,
 };
 
-/// A type with a schema, that reads itself from JSON and writes itself as JSON.
-pub(crate) trait Described: Sized {
+/// A type with a schema, convertible from and to JSON.
+pub(crate) trait SchemaType: Sized {
     fn schema() -> Schema;
 
-    /// The value, if the JSON fits the type.
+    /// Decodes a value.
     fn read(value: Value) -> Result<Self, ReadError>;
 
     /// The value of an absent field, for types that have one.
@@ -26,21 +26,21 @@ pub(crate) trait Described: Sized {
         None
     }
 
-    /// The JSON, or nothing where the field would better be absent.
+    /// Encodes the value, or returns `None` if the field should be omitted.
     fn write(&self) -> Option<Value>;
 
-    /// The JSON for a field that has a default: an empty list is no absent one there.
+    /// Encodes a field that has a default, where an empty list differs from an absent one.
     fn write_present(&self) -> Option<Value> {
         self.write()
     }
 }
 
-/// Why JSON does not fit a type, and where.
+/// Why JSON cannot be decoded, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadError {
-    /// The place.
+    /// The path of the offending value.
     pub path: FieldPath,
-    /// What is wrong there.
+    /// What is wrong with it.
     pub message: String,
 }
 
@@ -49,8 +49,8 @@ impl ReadError {
         Self { path: FieldPath::ROOT, message: message.to_string() }
     }
 
-    pub(crate) fn mismatch(wanted: &str, found: &Value) -> Self {
-        Self::new(format_args!("must be {wanted}, not {}", type_of(found)))
+    pub(crate) fn mismatch(expected_type: &str, found: &Value) -> Self {
+        Self::new(format_args!("must be {expected_type}, not {}", type_of(found)))
     }
 
     pub(crate) fn under(self, step: Step) -> Self {
@@ -70,7 +70,7 @@ impl fmt::Display for ReadError {
 
 impl std::error::Error for ReadError {}
 
-/// A type of JSON in words.
+/// The name of a value's JSON type, for messages.
 pub(crate) fn type_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -83,8 +83,8 @@ pub(crate) fn type_of(value: &Value) -> &'static str {
     }
 }
 
-/// Takes a field out of an object and reads it.
-pub(crate) fn read_field<T: Described>(
+/// Removes a field from an object and decodes it.
+pub(crate) fn read_field<T: SchemaType>(
     fields: &mut Map<String, Value>,
     name: &'static str,
 ) -> Result<T, ReadError> {
@@ -95,19 +95,19 @@ pub(crate) fn read_field<T: Described>(
     .map_err(|error| error.under(Step::Field(Arc::from(name))))
 }
 
-/// Writes a field into an object, unless it is better absent.
+/// Inserts a field into an object, unless it is to be omitted.
 pub(crate) fn write_field(fields: &mut Map<String, Value>, name: &'static str, value: Option<Value>) {
     if let Some(value) = value {
         fields.insert(name.to_owned(), value);
     }
 }
 
-/// `Serialize` and `Deserialize` by way of [`Described`].
+/// `Serialize` and `Deserialize` by way of [`SchemaType`].
 macro_rules! serde_by_value {
     ($name:ident) => {
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                let value = $crate::schema::Described::write(self);
+                let value = $crate::schema::SchemaType::write(self);
                 serde::Serialize::serialize(&value, serializer)
             }
         }
@@ -115,14 +115,14 @@ macro_rules! serde_by_value {
         impl<'de> serde::Deserialize<'de> for $name {
             fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 let value = <serde_json::Value as serde::Deserialize>::deserialize(deserializer)?;
-                <Self as $crate::schema::Described>::read(value).map_err(serde::de::Error::custom)
+                <Self as $crate::schema::SchemaType>::read(value).map_err(serde::de::Error::custom)
             }
         }
     };
 }
 pub(crate) use serde_by_value;
 
-impl<T: Described> Described for Option<T> {
+impl<T: SchemaType> SchemaType for Option<T> {
     fn schema() -> Schema {
         T::schema()
     }
@@ -135,13 +135,13 @@ impl<T: Described> Described for Option<T> {
         Some(None)
     }
 
-    /// What is there is written, though it be an empty list: that is not what an absent one is.
+    /// A present value is always written, even an empty list, which differs from an absent one.
     fn write(&self) -> Option<Value> {
         self.as_ref().and_then(T::write_present)
     }
 }
 
-impl<T: Described> Described for Box<T> {
+impl<T: SchemaType> SchemaType for Box<T> {
     fn schema() -> Schema {
         T::schema()
     }
@@ -155,7 +155,7 @@ impl<T: Described> Described for Box<T> {
     }
 }
 
-impl<T: Described> Described for Vec<T> {
+impl<T: SchemaType> SchemaType for Vec<T> {
     fn schema() -> Schema {
         Schema::of(Shape::List(List {
             items: Box::new(T::schema()),
@@ -169,7 +169,7 @@ impl<T: Described> Described for Vec<T> {
         let Value::Array(items) = value else {
             return Err(ReadError::mismatch("a list", &value));
         };
-        // Not collected, which would keep room for four where most lists have one.
+        // `collect` would reserve capacity for four, while most lists have one item.
         let mut list = Self::with_capacity(items.len());
         for (index, item) in items.into_iter().enumerate() {
             list.push(T::read(item).map_err(|error| error.under(Step::Index(index)))?);
@@ -190,7 +190,7 @@ impl<T: Described> Described for Vec<T> {
     }
 }
 
-impl<T: Described> Described for BTreeMap<Arc<str>, T> {
+impl<T: SchemaType> SchemaType for BTreeMap<Arc<str>, T> {
     fn schema() -> Schema {
         Schema::of(Shape::Map { values: Box::new(T::schema()), max_properties: None })
     }
@@ -225,14 +225,14 @@ impl<T: Described> Described for BTreeMap<Arc<str>, T> {
     }
 }
 
-impl Described for Arc<str> {
+impl SchemaType for Arc<str> {
     fn schema() -> Schema {
         Schema::text(TextLimits::NONE)
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
         match value {
-            Value::String(text) => Ok(recent::shared(&text)),
+            Value::String(text) => Ok(intern(&text)),
             other => Err(ReadError::mismatch("a string", &other)),
         }
     }
@@ -242,7 +242,7 @@ impl Described for Arc<str> {
     }
 }
 
-impl Described for bool {
+impl SchemaType for bool {
     fn schema() -> Schema {
         Schema::of(Shape::Boolean)
     }
@@ -256,7 +256,7 @@ impl Described for bool {
     }
 }
 
-/// The integer that a JSON number is, whether it is written `80` or `80.0`.
+/// A JSON number as an integer, whether it is written `80` or `80.0`.
 pub(crate) fn integer(value: &Value) -> Option<i64> {
     const EXACT: f64 = 9_007_199_254_740_992.0;
     value.as_i64().or_else(|| {
@@ -266,9 +266,9 @@ pub(crate) fn integer(value: &Value) -> Option<i64> {
     })
 }
 
-macro_rules! described_integer {
+macro_rules! integer_schema_types {
     ($($type:ty: $int32:expr;)+) => {
-        $(impl Described for $type {
+        $(impl SchemaType for $type {
             fn schema() -> Schema {
                 Schema::integer(Integer { int32: $int32, ..Integer::default() })
             }
@@ -287,7 +287,7 @@ macro_rules! described_integer {
     };
 }
 
-described_integer! {
+integer_schema_types! {
     i64: false;
     u64: false;
     i32: true;
@@ -295,8 +295,8 @@ described_integer! {
     u16: true;
 }
 
-/// Whatever is written, unread.
-impl Described for Value {
+/// Any value, kept as it is.
+impl SchemaType for Value {
     fn schema() -> Schema {
         Schema::of(Shape::Anything)
     }
@@ -310,7 +310,7 @@ impl Described for Value {
     }
 }
 
-impl Described for Timestamp {
+impl SchemaType for Timestamp {
     fn schema() -> Schema {
         Schema::of(Shape::Text(Text {
             limits: TextLimits::NONE,
@@ -320,7 +320,7 @@ impl Described for Timestamp {
     }
 
     fn read(value: Value) -> Result<Self, ReadError> {
-        let text = <Arc<str> as Described>::read(value)?;
+        let text = <Arc<str> as SchemaType>::read(value)?;
         text.parse().map_err(ReadError::new)
     }
 
@@ -330,7 +330,7 @@ impl Described for Timestamp {
     }
 }
 
-impl Described for ObjectMeta {
+impl SchemaType for ObjectMeta {
     fn schema() -> Schema {
         Schema::of(Shape::Metadata)
     }
@@ -349,7 +349,7 @@ impl Described for ObjectMeta {
 }
 
 impl ReadError {
-    /// The same error from serde about a value, its path in our form and its message in the words of YAML.
+    /// Converts a serde error, with our path format and a message in YAML terms.
     fn from_serde(error: &serde_path_to_error::Error<serde_json::Error>, value: &Value) -> Self {
         use serde_path_to_error::Segment;
         let mut path = FieldPath::ROOT;
@@ -365,7 +365,7 @@ impl ReadError {
             Step::Field(name) | Step::Key(name) => value.get(&**name),
             Step::Index(index) => value.get(index),
         });
-        let message = misfit(&error.inner().to_string(), found.unwrap_or(&Value::Null));
+        let message = type_error_message(&error.inner().to_string(), found.unwrap_or(&Value::Null));
         Self { path, message }
     }
 }

@@ -1,4 +1,4 @@
-//! One case for each rule that is particular to some field: what breaks it, and what it is called.
+//! One case for each field-specific rule: an input that violates it, and the expected code.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{admission::admit, admission::admit_stored, admission::rules, kind::Kind};
 
-/// A kind, its spec, and the findings: `code path`.
+/// A kind, its spec, and the expected diagnostics as `code path`.
 type Case = (Kind, Value, &'static [&'static str]);
 
 fn check(cases: Vec<Case>, codes: &mut BTreeSet<&'static str>) {
@@ -18,7 +18,7 @@ fn check(cases: Vec<Case>, codes: &mut BTreeSet<&'static str>) {
         let found = admit_stored(object).diagnostics;
         let listed: Vec<_> = found.iter().map(|d| format!("{} {}", d.rule.code, d.path)).collect();
         assert_eq!(listed, expected, "{kind} {spec}");
-        codes.extend(found.iter().map(|finding| finding.rule.code));
+        codes.extend(found.iter().map(|diagnostic| diagnostic.rule.code));
     }
 }
 
@@ -316,7 +316,7 @@ fn envoy_proxies() -> Vec<Case> {
 }
 
 /// A removed field, a policy of another implementation and an Ingress.
-fn check_what_is_not_read(codes: &mut BTreeSet<&'static str>) {
+fn check_unsupported(codes: &mut BTreeSet<&'static str>) {
     let session = rule(&json!({"sessionPersistence": {"idleTimeout": "1m"}}));
     for (api_version, kind, spec, code) in [
         ("gateway.networking.k8s.io/v1", "HTTPRoute", session, "PC0260"),
@@ -332,7 +332,7 @@ fn check_what_is_not_read(codes: &mut BTreeSet<&'static str>) {
 }
 
 #[test]
-fn each_rule_of_a_field_is_broken_by_what_it_forbids() {
+fn each_field_rule_has_a_violating_case() {
     let mut codes = BTreeSet::new();
     check(filters(), &mut codes);
     check(routes(), &mut codes);
@@ -340,8 +340,8 @@ fn each_rule_of_a_field_is_broken_by_what_it_forbids() {
     check(gateways(), &mut codes);
     check(backends(), &mut codes);
     check(envoy_proxies(), &mut codes);
-    check_what_is_not_read(&mut codes);
-    // The rules of prefixes and of kinds that do not exist or are not read are in the cases next door.
+    check_unsupported(&mut codes);
+    // These codes are covered by other test modules.
     codes.extend(["PC0224", "PC0247", "PC0254"]);
     let particular = rules::all().into_iter().map(|rule| rule.code).filter(|code| *code >= "PC0220");
     let missing: Vec<_> = particular.filter(|code| !codes.contains(code)).collect();
