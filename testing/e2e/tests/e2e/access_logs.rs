@@ -1,4 +1,4 @@
-//! Access logs by EnvoyProxies: both engines write the same lines, each Gateway's into its own files.
+//! Access logs configured by EnvoyProxy: both engines write the same lines, each Gateway to its own files.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -15,7 +15,7 @@ const RESOURCES: &str = include_str!("access_logs/resources.yaml");
 fn lines(file: &Path, count: usize) -> Vec<String> {
     let end = Instant::now() + Duration::from_secs(20);
     let read = || fs::read_to_string(file).unwrap_or_default();
-    // Envoy writes its files every second, and tells nobody.
+    // Envoy flushes its files once a second, without a signal.
     while read().lines().count() < count && Instant::now() < end {
         thread::sleep(Duration::from_millis(20));
     }
@@ -67,7 +67,7 @@ fn check(arguments: &[&str]) {
 }
 
 #[test]
-fn lines_are_as_their_formats_say() {
+fn lines_follow_their_configured_formats() {
     check(&[]);
 }
 
@@ -77,9 +77,9 @@ fn envoy_writes_the_same_lines() {
     check(&["--envoy", envoy.to_str().unwrap()]);
 }
 
-/// Conditions in CEL choose lines, any of them; connections and attempts have logs of their own.
+/// A line is logged if any CEL condition matches. Connections and attempts have their own logs.
 #[test]
-fn envoy_writes_what_is_chosen() {
+fn envoy_logs_only_matching_requests() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();

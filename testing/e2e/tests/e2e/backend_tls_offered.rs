@@ -1,5 +1,4 @@
-//! What backends are offered by TLS, as the EnvoyProxy says that governs a Gateway: seen in the ClientHello, from both
-//! engines.
+//! EnvoyProxy `backendTLS`: the TLS parameters that both engines offer to backends, read from the ClientHello.
 
 mod per_gateway;
 
@@ -18,13 +17,13 @@ use rustls::pki_types::pem::PemObject;
 use rustls::server::Acceptor;
 use rustls::{CipherSuite, NamedGroup, ServerConfig, SignatureScheme, SupportedProtocolVersion};
 
-/// A Gateway of a class that an EnvoyProxy governs, before a backend that is asked by TLS.
+/// A Gateway whose class has an EnvoyProxy, with a TLS backend.
 const RESOURCES: &str = include_str!("backend_tls_offered/resources.yaml");
 
-/// What a client offers first.
+/// The parameters in a ClientHello.
 #[derive(Debug, PartialEq, Eq)]
 struct Offered {
-    /// With which servers of one version alone it would go on.
+    /// The TLS versions with which a handshake would succeed.
     versions: Vec<&'static str>,
     alpn: Vec<String>,
     suites: Vec<CipherSuite>,
@@ -33,7 +32,7 @@ struct Offered {
 }
 
 impl Offered {
-    /// What a ClientHello says to a server with a key of this kind; nothing if it is none.
+    /// Parses a ClientHello as a server with this key type would. `None` if it is not one.
     fn read(bytes: &[u8], algorithm: KeyAlgorithm) -> Option<Offered> {
         let accepted = || {
             let mut acceptor = Acceptor::default();
@@ -50,7 +49,7 @@ impl Offered {
         Some(Offered {
             versions: versions.into_iter().filter(|(_, one)| goes_on(one)).map(|(name, _)| name).collect(),
             alpn: alpn.map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
-            // That renegotiation is known is no suite.
+            // The renegotiation signalling value is not a cipher suite.
             suites: hello
                 .cipher_suites()
                 .iter()
@@ -75,7 +74,7 @@ fn server(version: &'static SupportedProtocolVersion, algorithm: KeyAlgorithm) -
     Arc::new(config)
 }
 
-/// A backend that notes what it is offered and goes away.
+/// A backend that records the ClientHello and closes the connection.
 fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -86,7 +85,7 @@ fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
             while let Ok(length @ 1..) = stream.read(&mut part) {
                 bytes.extend_from_slice(&part[..length]);
                 if let Some(offered) = Offered::read(&bytes, algorithm) {
-                    let _ = tell.send(offered); // nobody may listen any more
+                    let _ = tell.send(offered); // the test may have ended
                     break;
                 }
             }
@@ -112,7 +111,7 @@ fn offered(settings: &str, algorithm: KeyAlgorithm, arguments: &[&str]) -> Offer
     told.recv_timeout(Duration::from_secs(20)).unwrap()
 }
 
-/// Whether a suite is of TLS 1.3, whose suites are not chosen.
+/// Whether a suite belongs to TLS 1.3, whose suites are not configurable.
 fn is_of_tls13(suite: CipherSuite) -> bool {
     suite.as_str().is_some_and(|name| name.starts_with("TLS13_"))
 }
@@ -138,7 +137,7 @@ fn check(arguments: &[&str]) {
 }
 
 #[test]
-fn backends_are_offered_what_the_envoy_proxy_says() {
+fn backends_are_offered_the_configured_parameters() {
     check(&[]);
 }
 

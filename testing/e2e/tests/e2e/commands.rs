@@ -1,4 +1,4 @@
-//! The commands as a script meets them: what they print, where, and how they exit.
+//! The commands as scripts use them: output, streams and exit codes.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -66,7 +66,7 @@ fn check_exits_with_1_and_names_file_line_column_and_field_of_an_error() {
 }
 
 #[test]
-fn check_says_what_resolution_says() {
+fn check_reports_resolution_diagnostics() {
     let output = pipe(&["check", "-o", "json", "-"], &manifests::http(80));
     assert_eq!(output.status.code(), Some(1), "the Service is missing");
     let found = json(&output);
@@ -128,7 +128,7 @@ fn status_has_every_condition_as_a_cluster_would_hold_it() {
 }
 
 #[test]
-fn status_as_yaml_and_text_say_the_same() {
+fn status_as_yaml_and_text_agree() {
     let yaml = pipe(&["status", "-o", "yaml", "-"], &manifests::served(80));
     assert!(String::from_utf8_lossy(&yaml.stdout).contains("status: \"True\""));
     let text = pipe(&["status", "-"], &manifests::served(80));

@@ -1,9 +1,9 @@
-//! One meaning: what the native data plane and Envoy make of the same resources and requests is the same, and the rule
-//! that takes a request is the one that the oracle of routing names.
+//! Differential test: the native proxy and Envoy handle the same resources and requests identically, and both pick
+//! the rule that the routing oracle picks.
 //!
-//! Resources and requests are drawn from a seed (`PORTCULLIS_SEED`, else a fixed one), so that rules collide in every way
-//! that precedence, hostnames, paths and filters know. `PORTCULLIS_SECONDS` goes on for as long;
-//! `PORTCULLIS_ROUNDS` sets the least number of rounds.
+//! Resources and requests are generated from a seed (`PORTCULLIS_SEED`, or a fixed one), so that rules overlap in
+//! precedence, hostnames, paths and filters. `PORTCULLIS_SECONDS` sets a minimum duration and `PORTCULLIS_ROUNDS` a
+//! minimum number of rounds.
 
 mod ambiguous_paths;
 mod client;
@@ -32,11 +32,11 @@ use client::Client;
 use expected::Meaning;
 use resources::Site;
 
-/// Sets of resources, and requests of each: 30,000 cases, of which the oracle judges above 20,000.
+/// Resource sets, and requests per set: 30,000 cases, of which the oracle checks over 20,000.
 const ROUNDS: u64 = 150;
 const REQUESTS: usize = 200;
 
-/// Where each engine serves. Ports are the same, since redirects name them.
+/// Each engine's address. The ports are equal, because redirects include them.
 const NATIVE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 1);
 const ENVOY: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
@@ -44,14 +44,14 @@ fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().map_or(default, |value| value.parse().expect("a number"))
 }
 
-/// Both engines, serving a folder. One worker each: what one connection has seen to be served, all are.
+/// Both engines, serving one directory. Each has one worker, so a change seen on one connection applies to all.
 fn engines(folder: &Path, envoy: &Path, more: &[&str]) -> [Portcullis; 2] {
     [(NATIVE, &[][..]), (ENVOY, &["--envoy", envoy.to_str().unwrap()])]
         .map(|(ip, own)| Portcullis::run_on(ip, folder, [&["--echo", "--workers", "1"], own, more].concat()))
 }
 
 #[test]
-fn both_engines_mean_the_same() {
+fn both_engines_behave_identically() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let seed = setting("PORTCULLIS_SEED", 7);
     let end = Instant::now() + Duration::from_secs(setting("PORTCULLIS_SECONDS", 0));

@@ -1,4 +1,4 @@
-//! A real Envoy accepts every snapshot that the examples and the official suite's manifests come to.
+//! A real Envoy accepts the configuration generated from every example and from the official suite's manifests.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ fn accepted(envoy: &Path, snapshots: &[Snapshot]) {
 }
 
 #[test]
-fn envoy_accepts_what_every_example_comes_to() {
+fn envoy_accepts_the_configuration_of_every_example() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let examples = entries(&program::root().join("examples"));
     let snapshot = |path: &PathBuf| translated::snapshot(&path.display().to_string(), &[path]);
@@ -32,7 +32,7 @@ fn envoy_accepts_what_every_example_comes_to() {
 
 /// The resources of each of the suite's tests, beside those that are there for all of them.
 #[test]
-fn envoy_accepts_what_the_official_suite_comes_to() {
+fn envoy_accepts_the_configuration_of_the_official_suite() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     if !portcullis_golang::is_usable() {
         return;

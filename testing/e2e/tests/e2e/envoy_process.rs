@@ -1,4 +1,4 @@
-//! What an EnvoyProxy says of the process: how an Envoy is started by it, and how it ends.
+//! EnvoyProxy settings for the Envoy process: startup, bootstrap and shutdown.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -37,10 +37,10 @@ spec:
     )
 }
 
-/// Threads, arguments and log levels are the EnvoyProxy's; after the delay of its health checks it goes on for the least
-/// time, and ends.
+/// Concurrency, arguments and log levels come from the EnvoyProxy. On shutdown Envoy exits after the health check
+/// delay and the minimum drain duration.
 #[test]
-fn an_envoy_is_started_and_ends_as_its_envoy_proxy_says() {
+fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
     let (file, log) = (folder.path().join("all.yaml"), folder.path().join("envoy.log"));
@@ -62,7 +62,7 @@ fn an_envoy_is_started_and_ends_as_its_envoy_proxy_says() {
     assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
 }
 
-/// What is merged into the bootstrap and what patches of it say is there; Envoy itself takes all of it.
+/// Bootstrap merges and patches are applied, and Envoy accepts the result.
 #[test]
 fn an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
@@ -82,7 +82,7 @@ fn an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes() {
     }
 }
 
-/// The default as it is shown, given back: nothing changes, and Envoy serves with it.
+/// Supplying the printed default bootstrap as a replacement changes nothing.
 #[test]
 fn the_bootstrap_that_is_shown_is_the_default() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
@@ -105,10 +105,10 @@ fn the_bootstrap_that_is_shown_is_the_default() {
     drop(Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]));
 }
 
-/// Who reads to the end of an answer that says `connection: close` has it soon, though Envoy began to end meanwhile
-/// (RFC 9112, section 9.6: the server closes after the last answer).
+/// After a response with `connection: close` the connection closes promptly, even while Envoy is draining (RFC 9112
+/// §9.6).
 #[test]
-fn an_answer_of_an_envoy_that_ends_is_followed_by_the_close() {
+fn a_draining_envoy_closes_after_its_last_response() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (asked, is_asked) = mpsc::channel();
     let (answer, may_answer) = mpsc::channel();
@@ -133,7 +133,7 @@ fn an_answer_of_an_envoy_that_ends_is_followed_by_the_close() {
     assert!(begin.elapsed() < Duration::from_secs(4), "{:?}", begin.elapsed());
 }
 
-/// A backend that answers; to `/slow` only when it may, and after it has said that it was asked. Returns its port.
+/// Starts a backend that reports a request for `/slow` and holds its response until released. Returns its port.
 fn waiting_backend(asked: Sender<()>, may_answer: Receiver<()>) -> u16 {
     let (slow, waits) = mpsc::channel::<TcpStream>();
     thread::spawn(move || {

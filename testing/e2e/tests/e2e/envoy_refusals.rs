@@ -1,4 +1,5 @@
-//! What an Envoy refuses that admission lets through harms itself alone, and says so on itself.
+//! Configuration that passes admission but that Envoy rejects (NACK) affects only its own object, and shows in that
+//! object's status.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -11,10 +12,10 @@ use portcullis_testkit::wait_within;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
-/// Longer than anything takes that works.
+/// A generous timeout.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// An Envoy whose user lets it take small expressions only.
+/// An Envoy with a low limit on the size of regular expressions.
 const STRICT: &str = "
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
@@ -28,7 +29,7 @@ spec:
 ---
 ";
 
-/// What compiles to more than that.
+/// A regular expression over that limit.
 const LARGE: &str = "/large/(a|b){40}";
 
 struct World {
@@ -40,7 +41,7 @@ struct World {
 }
 
 impl World {
-    /// None where there is no Envoy and that may be.
+    /// `None` if Envoy is unavailable and the test may be skipped.
     fn start(files: &[(&str, String)]) -> Option<World> {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
@@ -125,7 +126,7 @@ fn expression(path: &str) -> String {
     format!("{{path: {{type: RegularExpression, value: '{path}'}}}}")
 }
 
-/// The poisoned route: a good rule, and one of two matches of which Envoy refuses the second.
+/// A route with one good rule, and one rule whose second match Envoy rejects.
 fn poisoned() -> String {
     route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression(LARGE))])
 }
@@ -134,8 +135,8 @@ fn mended() -> String {
     route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression("/large/a+"))])
 }
 
-/// An expression that is too large for this Envoy: its rule fails what can be told to be of it, everything else of the table
-/// changes on, also when the program starts with it, and the rule serves when it is mended.
+/// A rule whose expression Envoy rejects fails its own requests, as far as they can be identified. The rest of the
+/// table keeps updating, also after a restart, and the rule serves again once it is fixed.
 #[test]
 fn a_refused_rule_is_dropped_alone() {
     let Some(world) = World::start(&[("other.yaml", route("other", [&prefix("/one")]))]) else { return };
@@ -173,7 +174,7 @@ fn a_dropped_rule_does_not_fall_through() {
     world.wait_for_statuses([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
 }
 
-/// No rule is at fault, so Envoy would keep the table that it has, in which nobody is asked.
+/// No single rule is at fault, so Envoy would keep its previous table, which has no authorization.
 #[test]
 fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
     let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };

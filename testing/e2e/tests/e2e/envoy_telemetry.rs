@@ -1,4 +1,4 @@
-//! What EnvoyProxies ask of Envoys alone: the order of filters, metrics, traces and logs that are sent.
+//! EnvoyProxy settings on Envoy: filter order, metrics, tracing and log sinks.
 
 use std::fs;
 use std::process::Command;
@@ -7,14 +7,14 @@ use portcullis_e2e::governed::{self, Governed, tracing};
 use portcullis_e2e::program::output;
 use portcullis_e2e::{Collector, http};
 
-/// Nothing where no Envoy can be had.
+/// `None` if Envoy is unavailable.
 fn by_envoy(settings: &str, others: &str) -> Option<Governed> {
     Some(Governed::by(Some(&portcullis_envoy::for_test()?), settings, others))
 }
 
-/// Calls that a service refuses are counted by service and method only where counting comes before asking.
+/// Denied calls are counted by service and method only if the statistics filter runs before authorization.
 #[test]
-fn filters_are_where_they_are_moved() {
+fn filter_order_moves_filters() {
     let counts = "telemetry: {metrics: {enableGRPCStats: true}}";
     let moved = "filterOrder: [{name: envoy.filters.http.grpc_stats, before: envoy.filters.http.ext_authz}]";
     let refused = "envoy_grpc_bridge_service=\"shop_Refused\"";
@@ -28,9 +28,9 @@ fn filters_are_where_they_are_moved() {
     }
 }
 
-/// Each kind of statistics is there where it is asked for, and nowhere else.
+/// Each kind of statistics exists only where it is enabled.
 #[test]
-fn statistics_are_those_that_are_asked_for() {
+fn only_enabled_statistics_exist() {
     let kinds = [
         ("enableVirtualHostStats", "envoy_vhost_vcluster_upstream_rq"),
         ("enablePerEndpointStats", "envoy_cluster_endpoint_rq_total"),
@@ -51,9 +51,9 @@ fn statistics_are_those_that_are_asked_for() {
     }
 }
 
-/// What is chosen is kept, and what is needed; the rest is not.
+/// Matching metrics and the required ones are kept; the rest are dropped.
 #[test]
-fn metrics_are_those_that_are_chosen() {
+fn only_matching_metrics_are_kept() {
     let settings = "{telemetry: {metrics: {matches: [{type: Prefix, value: http.http.}, {type: RegularExpression, \
                     value: \"server\\\\.(live|state)\"}]}}}";
     let Some(world) = by_envoy(settings, "") else { return };
@@ -69,10 +69,10 @@ fn metrics_are_those_that_are_chosen() {
     }
 }
 
-/// Metrics are compressed for those who take it, and told to nobody where they are disabled. Health is told anyway. Our own
-/// data plane does the same, with gzip.
+/// Metrics are compressed for clients that accept it, and not served if disabled. Health checks are always served.
+/// The native proxy does the same, with gzip.
 #[test]
-fn metrics_are_told_as_is_said() {
+fn metrics_exposition_follows_its_settings() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (ours, envoy) = (None, Some(&*envoy));
     for (engine, kind, coding) in [
@@ -99,7 +99,7 @@ fn metrics_are_told_as_is_said() {
     }
 }
 
-/// By Zipkin's, in JSON, with identifiers as wide as is said, and a span of their own for attempts.
+/// Zipkin's JSON protocol, with the configured ID width and a separate span per attempt.
 #[test]
 fn spans_go_to_zipkin() {
     let collector = Collector::http();
@@ -113,7 +113,7 @@ fn spans_go_to_zipkin() {
     assert!(spans.as_array().unwrap().iter().all(|span| span.get("shared").is_none()), "{spans}");
 }
 
-/// By Datadog's.
+/// Datadog's protocol.
 #[test]
 fn spans_go_to_datadog() {
     let collector = Collector::http();
@@ -124,9 +124,9 @@ fn spans_go_to_datadog() {
     assert!(told.last().unwrap().says("shop"));
 }
 
-/// What an Envoy gets of it can be shown.
+/// `translate` can print this configuration.
 #[test]
-fn what_is_asked_of_an_envoy_can_be_shown() {
+fn telemetry_configuration_can_be_printed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
     let collector = Collector::grpc();
@@ -159,17 +159,17 @@ fn what_is_asked_of_an_envoy_can_be_shown() {
     }
 }
 
-/// While nobody can be told, requests are served.
+/// Requests are served while the collector is unreachable.
 #[test]
 fn a_collector_that_is_not_there_breaks_nothing() {
     let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
     world.ask_often("/x", "");
 }
 
-/// The identifier of a traced request says so in its fifteenth character, if it shall; whether a request is traced follows
-/// from its identifier and the shares, if it shall, and else every one is.
+/// If so configured, the fifteenth character of a request ID marks a traced request, and sampling is derived from
+/// the ID. Otherwise every request is traced.
 #[test]
-fn identifiers_say_and_decide_whether_requests_are_traced() {
+fn request_ids_mark_and_decide_tracing() {
     for (chosen, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
         let answer = traced_as(chosen, "", None);
         let Some(answer) = answer else { return };
@@ -182,7 +182,7 @@ fn identifiers_say_and_decide_whether_requests_are_traced() {
     }
 }
 
-/// Asks where identifiers are used like this, until a collector is told, if it is to be told.
+/// Sends requests with these request ID settings until the collector receives a span, if one is expected.
 fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Answer> {
     let collector = Collector::grpc();
     let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");

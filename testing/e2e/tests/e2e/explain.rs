@@ -1,4 +1,4 @@
-//! `explain` says what the proxy does: for requests made from every match of every example, the two are compared.
+//! `explain` agrees with the proxy for requests generated from every match of every example.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -41,7 +41,7 @@ const TARGETS: [&str; 19] = [
 const HEADERS: [&[&str]; 3] = [&[], &["X-Want: 1"], &["X-Want: 1", "X-Want: 2"]];
 
 #[test]
-fn every_answer_is_the_one_that_explain_foretold() {
+fn every_response_is_the_one_that_explain_predicted() {
     let folder = tempfile::tempdir().unwrap();
     let (port, backend) = (ports::free(), ports::free());
     let _echo = Portcullis::documented(&format!("echo 127.0.0.1:{backend}"));

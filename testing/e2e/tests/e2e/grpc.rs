@@ -1,5 +1,5 @@
-//! gRPC through the gateway with a client and a server that others wrote: every sort of call, what goes wrong, and
-//! how little a long stream costs.
+//! gRPC through the gateway with tonic as client and server: all call types, errors, and the memory of long
+//! streams.
 
 use std::convert::Infallible;
 use std::fs;
@@ -126,7 +126,7 @@ async fn serve() -> SocketAddr {
     address
 }
 
-/// A gateway whose GRPCRoute leads to the service, and to one that is nowhere.
+/// A gateway whose GRPCRoute has the service and an unreachable backend.
 fn gateway(port: u16, service: SocketAddr) -> (tempfile::TempDir, Portcullis) {
     let folder = tempfile::tempdir().unwrap();
     let resources = format!(
@@ -205,7 +205,7 @@ impl Client {
 }
 
 fn run(test: impl Future<Output = ()>) {
-    program::binary(); // building it takes time of its own
+    program::binary(); // build it before the timeout starts
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let test: Pin<Box<dyn Future<Output = ()> + '_>> = Box::pin(test);
     runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await.expect("in time") });
@@ -216,7 +216,7 @@ async fn all(answers: Streaming<Bytes>) -> Vec<Bytes> {
 }
 
 #[test]
-fn calls_of_every_sort_pass() {
+fn all_call_types_pass() {
     run(async {
         let port = ports::free();
         let _running = gateway(port, serve().await);
@@ -252,7 +252,7 @@ fn both_directions_of_a_stream_are_open_at_once() {
     });
 }
 
-/// GRPCRouteRequestHeaderModifier for real, and the deadline as the client said it.
+/// GRPCRoute's RequestHeaderModifier applies, and the client's deadline is forwarded.
 #[test]
 fn metadata_is_as_the_route_has_it() {
     run(async {

@@ -1,4 +1,4 @@
-//! The log of `portcullis run`: a line for what a reload changed and what came of it, and one for each cause.
+//! The log of `portcullis run`: one line for each reload and its result, and one for each cause of a problem.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -64,7 +64,7 @@ fn serving(listeners: &[(&str, u16)], parent: &str) -> String {
 }
 
 #[test]
-fn a_reload_tells_what_changed_and_what_came_of_it() {
+fn a_reload_logs_what_changed_and_the_result() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
     let (one, two) = (ports::free(), ports::free());
@@ -103,9 +103,9 @@ fn a_reload_tells_what_changed_and_what_came_of_it() {
     ]);
 }
 
-/// However many conditions it turns, a port that another process has is one cause.
+/// A port in use is logged once, however many conditions it changes.
 #[test]
-fn a_second_instance_says_once_for_each_port_that_it_cannot_have_it() {
+fn a_port_in_use_is_logged_once() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     let other = folder.path().join("all.yaml");
@@ -122,9 +122,9 @@ fn a_second_instance_says_once_for_each_port_that_it_cannot_have_it() {
     second.expect(["INFO reloaded: 1 changed (HTTPRoute/default/r)"]);
 }
 
-/// What the command line lets anybody do, and what it says in vain.
+/// Warnings for PROXY protocol options that are unsafe or have no effect.
 #[test]
-fn options_for_the_proxy_protocol_that_are_probably_not_meant_are_named() {
+fn suspicious_proxy_protocol_options_are_logged() {
     let folder = tempfile::tempdir().unwrap();
     let (port, other) = (ports::free(), ports::free());
     fs::write(folder.path().join("all.yaml"), serving(&[("a", port)], "web")).unwrap();

@@ -1,4 +1,4 @@
-//! What an EnvoyProxy has told by OpenTelemetry's protocol is the same from both engines.
+//! Both engines export the same OpenTelemetry data for the same EnvoyProxy.
 
 mod message;
 
@@ -9,7 +9,7 @@ use portcullis_e2e::{Collector, Told, http, manifests, ports};
 
 use message::Message;
 
-/// Where a call has its records, spans or metrics, and what it says of the proxy.
+/// The field paths of an export request's records, spans or metrics, and of its resource attributes.
 const ITEMS: &[u64] = &[1, 2, 2];
 const RESOURCE: &[u64] = &[1, 1, 1];
 /// Fields of `Span`.
@@ -20,7 +20,7 @@ const NAME: &[u64] = &[5];
 const KIND: &[u64] = &[6];
 const TAGS: &[u64] = &[9];
 
-/// What every sink here says beside where it is.
+/// Settings that all sinks here share.
 const SAID: &str = "headers: [{name: X-Key, value: k1}], resourceAttributes: {region: north}";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
@@ -34,7 +34,7 @@ fn engines(settings: &str) -> impl Iterator<Item = (Governed, Collector)> {
     })
 }
 
-/// The call that tells of an item which is wanted, and all items until then.
+/// The export request that contains the wanted item, and all items received until then.
 fn until(collector: &Collector, wanted: impl Fn(&Message) -> bool) -> (Told, Vec<Message>) {
     let mut calls = collector.until(|call| Message::of(call).all(ITEMS).iter().any(&wanted));
     let items = calls.iter().flat_map(|call| Message::of(call).all(ITEMS)).collect();
@@ -56,7 +56,7 @@ fn is_for(span: &Message, path: &str) -> bool {
 }
 
 #[test]
-fn spans_tell_what_is_asked_for() {
+fn spans_have_the_configured_attributes() {
     let settings = tracing(
         &format!("type: OpenTelemetry, serviceName: shop, openTelemetry: {{{SAID}}}"),
         "tags: {asked: \"for %REQ(:PATH)%\"}, spanName: {client: \"served %REQ(:METHOD)%\", server: \"tried once\"}, \
@@ -79,7 +79,7 @@ fn spans_tell_what_is_asked_for() {
     }
 }
 
-/// The client's span, the request's, the attempt's and the backend's are one line of descent.
+/// The spans of the client, the request, the attempt and the backend form one parent chain.
 #[test]
 fn a_trace_goes_on_through_the_proxy() {
     for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
@@ -99,9 +99,9 @@ fn a_trace_goes_on_through_the_proxy() {
     }
 }
 
-/// A share of nothing is not traced, but for those who ask for it themselves, if they may.
+/// A sampling rate of zero traces only clients that request it, if that is allowed.
 #[test]
-fn requests_are_traced_by_their_shares() {
+fn requests_are_traced_at_the_sampling_rate() {
     let settings =
         tracing("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
     for (served, collector) in engines(&settings) {
@@ -115,7 +115,7 @@ fn requests_are_traced_by_their_shares() {
 }
 
 #[test]
-fn a_sampler_decides_in_the_place_of_the_shares() {
+fn a_sampler_overrides_the_sampling_rate() {
     let settings = tracing("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
     for (served, collector) in engines(&settings) {
         served.ask_often("/x/plain", "");
@@ -145,9 +145,9 @@ fn access_logs_are_sent_as_records() {
     }
 }
 
-/// Ten requests, and one more once these are told.
+/// Sends ten requests, and one more after those are exported.
 #[test]
-fn metrics_are_sent_as_totals_or_as_differences() {
+fn metrics_are_exported_as_cumulative_or_delta() {
     for (deltas, temporality, expected) in [(false, 2, 11), (true, 1, 1)] {
         let settings = format!(
             "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}, {SAID}, \
@@ -192,7 +192,7 @@ fn counted(call: &Told, name: &str, (data, count, labels): (u64, u64, u64)) -> (
 }
 
 #[test]
-fn what_a_collector_does_not_take_is_counted_and_harms_no_request() {
+fn a_failed_export_is_counted_and_affects_no_request() {
     let nobody = manifests::service("nobody", ports::free());
     let served = Governed::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
     served.ask_often("/x", "");
@@ -200,7 +200,7 @@ fn what_a_collector_does_not_take_is_counted_and_harms_no_request() {
 }
 
 #[test]
-fn a_proxy_that_ends_tells_what_is_left() {
+fn a_proxy_flushes_on_shutdown() {
     let collector = Collector::grpc();
     let mut served = Governed::by(None, &logging(COLLECTOR), &collector.backend("collector"));
     assert_eq!(served.asked("/x/last", "").status, 200);
@@ -210,7 +210,7 @@ fn a_proxy_that_ends_tells_what_is_left() {
 }
 
 #[test]
-fn a_request_that_outlasts_a_key_is_told_with_the_new_one() {
+fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();
     let served =
         Governed::by(None, &logging(&format!("{COLLECTOR}, {SAID}")), &collector.backend("collector"));

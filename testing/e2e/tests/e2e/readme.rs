@@ -1,4 +1,4 @@
-//! What README and the examples tell a reader to type answers as they say.
+//! The commands in the README and in the examples print what they are documented to print.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use portcullis_e2e::program::{self, Portcullis};
 use portcullis_e2e::transcript::{self, Step};
 
-/// The documented ports are everybody's: one at a time.
+/// The documented ports are fixed, so these tests run one at a time.
 static PORTS: Mutex<()> = Mutex::new(());
 
 /// Where the documentation finds the admin endpoint; a test's program has it elsewhere.
@@ -23,7 +23,7 @@ fn follow(steps: &[Step], running: &Portcullis, whence: &str) {
 }
 
 #[test]
-fn the_first_command_serves_and_its_curl_lines_answer_as_printed() {
+fn the_first_command_serves_and_its_curl_lines_print_as_documented() {
     let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let readme = fs::read_to_string(program::root().join("README.md")).unwrap();
     let first = readme.lines().find_map(|line| line.strip_prefix("cargo run -- ")).unwrap();
@@ -32,7 +32,7 @@ fn the_first_command_serves_and_its_curl_lines_answer_as_printed() {
     follow(&steps, &running, "README.md");
 }
 
-/// What the comment at an example's head says: programs to start, and steps to take.
+/// The programs to start and the steps to run, from an example's header comment.
 struct Example {
     path: PathBuf,
     programs: Vec<String>,
@@ -55,7 +55,7 @@ fn examples() -> Vec<Example> {
 }
 
 #[test]
-fn every_example_answers_as_its_head_says() {
+fn every_example_behaves_as_its_header_says() {
     let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     for example in examples() {
         let running: Vec<Portcullis> =
@@ -66,12 +66,12 @@ fn every_example_answers_as_its_head_says() {
     }
 }
 
-/// What Envoy draws by lot (shares) or says in words of its own (gRPC); docs/tasks/envoy.md says so.
+/// Examples whose output differs on Envoy: random weights, and gRPC error messages (docs/tasks/envoy.md).
 const NOT_AT_ENVOY: [&str; 2] = ["canary.yaml", "grpc.yaml"];
 
-/// One meaning: whoever serves, the answers are the same.
+/// The responses are the same on both engines.
 #[test]
-fn every_example_answers_so_with_envoy_too() {
+fn every_example_behaves_the_same_on_envoy() {
     let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let is_served = |example: &Example| !NOT_AT_ENVOY.iter().any(|name| example.path.ends_with(name));
@@ -114,7 +114,7 @@ fn pages() -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_link_within_the_documentation_leads_somewhere() {
+fn every_documentation_link_resolves() {
     for page in pages() {
         let text = fs::read_to_string(&page).unwrap();
         let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());

@@ -1,4 +1,4 @@
-//! `portcullis run` as an operator meets it: starting, refusing, reloading, draining.
+//! `portcullis run`: startup, invalid input, reloads and draining.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -21,7 +21,7 @@ fn status(port: u16) -> Option<u16> {
 }
 
 #[test]
-fn a_stand_in_answers_with_the_request_and_says_for_which_service() {
+fn an_echo_backend_returns_the_request_and_its_service() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
@@ -34,7 +34,7 @@ fn a_stand_in_answers_with_the_request_and_says_for_which_service() {
 }
 
 #[test]
-fn a_stand_in_comes_and_goes_with_its_service() {
+fn an_echo_backend_follows_its_service() {
     let folder = tempfile::tempdir().unwrap();
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
     fs::write(&file, manifests::http(port)).unwrap();
@@ -57,7 +57,7 @@ fn a_folder_without_gateways_is_ready_and_serves_what_comes() {
 }
 
 #[test]
-fn all_that_is_wrong_at_the_start_is_said_at_once_and_nothing_is_served() {
+fn all_startup_errors_are_reported_at_once_and_nothing_is_served() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.yaml"), "kind: [\n").unwrap();
     fs::write(folder.path().join("b.yaml"), manifests::served(0)).unwrap();

@@ -1,4 +1,4 @@
-//! A new process takes the listening sockets of the old one over, under load; and sockets come from a service manager.
+//! Hot restart under load, and socket activation.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -14,14 +14,14 @@ use std::time::Duration;
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Portcullis, http, manifests, ports, program};
 
-/// As often the process is replaced.
+/// How often the process is replaced.
 const TAKEOVERS: usize = 20;
 
 fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-/// Clients that ask all the time, half of them over connections that they keep as long as the answers let them.
+/// Clients that send requests continuously, half of them with keep-alive.
 struct Load {
     over: Arc<AtomicBool>,
     answers: Arc<AtomicUsize>,
@@ -76,7 +76,7 @@ fn twenty_takeovers_under_load_fail_no_request() {
     let config = folder.path().join("all.yaml");
     fs::write(&config, manifests::served(port)).unwrap();
     let socket = folder.path().join("takeover.sock");
-    // Another number of workers each time: no socket may be left without somebody who accepts at it.
+    // A different worker count each time: every inherited socket must still be accepted on.
     let start = |workers: usize| {
         let arguments = ["--echo", "--workers", &workers.to_string(), "--takeover", socket.to_str().unwrap()];
         Portcullis::run_at(admin, &config, arguments)
@@ -94,7 +94,7 @@ fn twenty_takeovers_under_load_fail_no_request() {
     assert_eq!(load.end(), vec![Ok(()); 6]);
 }
 
-/// A backend that says back what it is told.
+/// An echo backend.
 fn udp_backend() -> SocketAddr {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let address = socket.local_addr().unwrap();
@@ -135,7 +135,7 @@ endpoints: [{{addresses: [127.0.0.1]}}]
     manifests::gateway(&format!("{{name: udp, protocol: UDP, port: {port}}}")) + &route
 }
 
-/// Of UDP nobody is told to ask again: what a client says is answered, whoever receives it.
+/// UDP has no retransmission: every datagram gets its reply, whichever process receives it.
 #[test]
 fn takeovers_lose_no_datagram() {
     let folder = tempfile::tempdir().unwrap();
@@ -178,7 +178,7 @@ fn takeovers_lose_no_datagram() {
     }
 }
 
-/// One that asks for the sockets and then ends takes nothing away.
+/// A successor that takes the sockets and then exits does not affect the running process.
 #[test]
 fn a_successor_that_does_not_serve_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
@@ -210,9 +210,9 @@ fn a_successor_that_does_not_serve_changes_nothing() {
     drop(next);
 }
 
-/// Sockets from a service manager are accepted at as they are, and it hears that the service is ready and when it stops.
+/// Sockets from a service manager are used unchanged, and the manager is notified of readiness and shutdown.
 #[test]
-fn a_service_manager_gives_sockets_and_is_told() {
+fn socket_activation_and_notifications_work() {
     let folder = tempfile::tempdir().unwrap();
     let given = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = given.local_addr().unwrap().port();

@@ -16,7 +16,7 @@ use std::thread::{self, JoinHandle};
 use client::{Client, HOST};
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 
-/// As often the process is replaced.
+/// How often the process is replaced.
 const TAKEOVERS: usize = 10;
 /// More than all windows on the way hold, in bytes.
 const LARGE: usize = 16 << 20;
@@ -82,7 +82,7 @@ impl World {
     }
 }
 
-/// A backend of HTTP/1.1: it answers with the number of the bytes that it was sent, or to `/large` with many.
+/// A backend of HTTP/1.1: it responds with the number of the bytes that it was sent, or to `/large` with many.
 fn backend() -> SocketAddr {
     portcullis_testkit::backend::spawn(|stream| {
         serve(&stream);
@@ -121,7 +121,7 @@ fn dechunked(input: &mut impl BufRead) -> Option<usize> {
     }
 }
 
-/// Clients that ask all the time, half of them over connections that they keep as long as they may.
+/// Clients that send requests continuously, half of them on long-lived connections.
 struct Load {
     over: Arc<AtomicBool>,
     answers: Arc<AtomicUsize>,
@@ -159,7 +159,7 @@ impl Load {
         }
     }
 
-    /// How often each client was told to go.
+    /// How many GOAWAYs each client received.
     fn end(self) -> Vec<Result<usize, String>> {
         self.over.store(true, Ordering::Relaxed);
         self.clients.into_iter().map(|client| client.join().unwrap()).collect()
@@ -187,7 +187,7 @@ fn ten_takeovers_under_load_fail_no_request() {
     }
 }
 
-/// The old process keeps what has begun, whatever address the client has meanwhile.
+/// The old process keeps its transfers, even if the client's address changes.
 #[test]
 fn an_upload_and_a_download_outlive_two_takeovers() {
     let world = World::new();

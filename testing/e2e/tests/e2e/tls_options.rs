@@ -1,7 +1,7 @@
-//! Every value of `tls.options`, with the client that most people would try it with: `openssl s_client`.
+//! Every value of `tls.options`, tested with `openssl s_client`.
 //!
-//! What the engine declares is walked, so that no value can be claimed that was never negotiated here. Each case is a
-//! listener of one port, told apart by its server name.
+//! The tests iterate over the engine's declared capabilities, so every supported value is negotiated once. Each
+//! case is a listener on one shared port, selected by SNI.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -11,14 +11,14 @@ use portcullis_model::{CipherSuite, Curve, SignatureScheme, TlsVersion};
 use portcullis_resolve::{Capabilities, Engine};
 use portcullis_testkit::KeyAlgorithm;
 
-/// A listener's options, and what clients come to with it.
+/// A listener's options, and the expected results for some clients.
 #[derive(Default)]
 struct Case {
     options: Vec<(&'static str, String)>,
     tries: Vec<Try>,
 }
 
-/// A client's arguments, and what it says of the session; nothing if there is to be none.
+/// A client's arguments and the expected session description; `None` if the handshake must fail.
 struct Try {
     arguments: Vec<String>,
     says: Option<String>,
@@ -96,12 +96,12 @@ fn listener(number: usize, port: u16, options: &[(&str, String)]) -> String {
     )
 }
 
-/// What the engine says it can do.
+/// The engine's capabilities.
 fn declared() -> Capabilities {
     Engine::native_from_files().capabilities
 }
 
-/// As OpenSSL names a suite, and we do.
+/// Cipher suites by their OpenSSL names, which are also ours.
 fn suite(suite: CipherSuite) -> &'static str {
     match suite {
         CipherSuite::EcdheEcdsaAes128GcmSha256 => "ECDHE-ECDSA-AES128-GCM-SHA256",
@@ -132,7 +132,7 @@ fn ciphers() {
     judge(&each.chain([preferred]).collect::<Vec<_>>());
 }
 
-/// As we name a group, as OpenSSL is asked for it, and how it says that it was taken; the latter by the release.
+/// Each group's name here, in OpenSSL's options, and in its output, which varies by version.
 fn curve(curve: Curve) -> (&'static str, &'static str, &'static str) {
     match curve {
         Curve::X25519MlKem768 => ("X25519MLKEM768", "X25519MLKEM768", "X25519MLKEM768"),
@@ -217,7 +217,7 @@ fn application_protocols() {
     ]);
 }
 
-/// As RFC 8446, OpenSSL and we name a scheme; the digest and the sort of signature that OpenSSL says were taken.
+/// Each scheme's name, and the digest and signature type that OpenSSL reports for it.
 fn scheme(scheme: SignatureScheme) -> (&'static str, &'static str, &'static str) {
     match scheme {
         SignatureScheme::EcdsaSecp256r1Sha256 => ("ecdsa_secp256r1_sha256", "SHA256", "ECDSA"),

@@ -31,7 +31,7 @@ const NOISE: Duration = Duration::from_millis(4);
 /// What an attack may add to the resident memory, in bytes.
 const MEMORY: u64 = 64 << 20;
 
-/// A gateway with a backend that answers shortly, and one whose answers are long.
+/// A gateway with a backend that answers shortly, and one whose responses are long.
 struct World {
     running: Portcullis,
     address: SocketAddr,

@@ -14,7 +14,7 @@ use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Fetches, says something over a WebSocket, and then says there what it saw.
+/// The page's script: it fetches, exchanges a WebSocket message, and reports the results over that WebSocket.
 const PAGE: &str = r#"<!doctype html>
 <title>a page</title>
 <script>
@@ -34,7 +34,8 @@ const PAGE: &str = r#"<!doctype html>
 </script>
 "#;
 
-/// Whether there is a browser. `cargo xtask test` installs it; elsewhere the test is skipped, saying so.
+/// Whether Chromium is installed. `cargo xtask test --all` installs it; without it the test prints that it is
+/// skipped.
 fn is_usable() -> bool {
     if Command::new("chromium").arg("--version").stdout(Stdio::null()).status().is_ok_and(|it| it.success()) {
         return true;
@@ -44,7 +45,7 @@ fn is_usable() -> bool {
     false
 }
 
-/// A backend for WebSockets that says back what is said, and passes on what was said in JSON.
+/// A WebSocket echo backend that passes JSON messages to the test.
 fn backend(heard: Sender<Value>) -> SocketAddr {
     portcullis_testkit::backend::spawn(move |stream| {
         let Ok(mut socket) = tungstenite::accept(stream) else { return };
@@ -78,11 +79,11 @@ fn resources(port: u16, pair: &CertAndKey, pages: SocketAddr, websockets: Socket
     resources + "---\n" + &pair.secret("pair")
 }
 
-/// A browser at a page, ended with this value.
+/// A browser showing a page, terminated on drop.
 struct Browser(Child, #[expect(dead_code, reason = "its profile goes with it")] tempfile::TempDir);
 
 impl Browser {
-    /// It trusts the key of one certificate beside the authorities that everybody trusts.
+    /// It trusts one certificate's key in addition to the system CAs.
     fn open(url: &str, port: u16, trusted: &CertAndKey) -> Browser {
         let key = trusted.public_key_info();
         let key = BASE64_STANDARD.encode(Sha256::digest(key));
@@ -111,7 +112,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Asked, it ends its own processes, too.
+        // On SIGTERM it also stops its child processes.
         let _ = Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status();
         let _ = self.0.wait();
     }
@@ -128,7 +129,7 @@ fn a_browser_loads_fetches_and_talks() {
     if !is_usable() {
         return;
     }
-    program::binary(); // building it takes time of its own
+    program::binary(); // build it before the timeout starts
     let pages = Backend::named(PAGE);
     let (heard, reports) = channel();
     let pair = TestCa::default().issue(&["one.test", "two.test", "three.test"]);

@@ -1,4 +1,4 @@
-//! Envoy Gateway's own examples: each serves, or what it has that Portcullis lacks is named.
+//! Envoy Gateway's own examples: each is served, or `check` names the unsupported feature.
 
 mod applied;
 mod asked;
@@ -55,7 +55,7 @@ fn gather(folder: &Path, root: &Path, files: &mut BTreeSet<String>) {
     }
 }
 
-/// What `check` says and the table does not know; and that it says anything, where nothing is served.
+/// Unexpected diagnostics of `check`, or their absence when nothing is served.
 fn found(example: &Example, file: &Path) -> Vec<String> {
     let output = program::output(["check", "--envoy", "-o", "json", file.to_str().unwrap()]);
     let said: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -75,7 +75,7 @@ fn found(example: &Example, file: &Path) -> Vec<String> {
     wrong
 }
 
-/// Which answers differ from those that the table has.
+/// The responses that differ from the table.
 fn served(example: &Example, applied: &Applied, file: &Path, envoy: &Path) -> Vec<String> {
     let offset = ports::free_offset(&applied.ports);
     let arguments = ["--echo", "--port-offset", &offset.to_string(), "--envoy", envoy.to_str().unwrap()];

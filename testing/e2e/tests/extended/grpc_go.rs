@@ -1,5 +1,5 @@
 //! gRPC through the gateway with the Go implementation at both ends: the interoperability tests that gRPC asks of its
-//! own clients and servers, and grpcurl, in clear and over TLS to the backend too.
+//! own clients and servers, and grpcurl, in plaintext and over TLS to the backend too.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -40,7 +40,7 @@ fn built(name: &'static str, package: &'static str) -> Option<PathBuf> {
     Some(program.build().expect("it builds"))
 }
 
-/// A server of the interoperability tests, ended with this value.
+/// An interoperability test server, terminated on drop.
 struct Server {
     child: Child,
     port: u16,
@@ -68,7 +68,7 @@ impl Drop for Server {
     }
 }
 
-/// A listener in clear that leads to a server in clear, and one over TLS that leads to one over TLS.
+/// A listener in plaintext that leads to a server in plaintext, and one over TLS that leads to one over TLS.
 struct World {
     _servers: [Server; 2],
     _gateway: Portcullis,
@@ -135,7 +135,7 @@ spec:
     route + &manifests::service(name, port)
 }
 
-/// How the Service `tls` is to be met.
+/// The TLS settings for the Service `tls`.
 fn guarded(authority: &str) -> String {
     format!(
         r#"---
@@ -177,7 +177,7 @@ fn every_case_of_interoperability_passes() {
 }
 
 #[test]
-fn grpcurl_asks_and_calls() {
+fn grpcurl_lists_and_calls_services() {
     let Some(grpcurl) = built("grpcurl", "github.com/fullstorydev/grpcurl/cmd/grpcurl") else { return };
     let world = World::start().expect("there is Go");
     let authority = world.authority();

@@ -1,5 +1,5 @@
-//! The HTTP/2 side of listeners, judged by h2spec, a client that tries a server clause by clause. It was written for
-//! RFC 7540; RFC 9113, which took its place, allows a little more.
+//! HTTP/2 conformance of listeners, checked by h2spec. It targets RFC 7540; its successor RFC 9113 allows a little
+//! more.
 
 use std::fs;
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ fn h2spec() -> Option<PathBuf> {
     Some(program.build().expect("it builds"))
 }
 
-/// A Gateway with a listener in clear and one over TLS, which take every host and lead to a stand-in.
+/// A Gateway with a listener in plaintext and one over TLS, which take every host and lead to a stand-in.
 fn resources(clear: u16, tls: u16) -> String {
     let pair = TestCa::default().issue(&["localhost"]);
     let listeners = format!(
@@ -68,7 +68,7 @@ fn judge(h2spec: &PathBuf, port: u16, arguments: &[&str]) -> (usize, Vec<String>
 }
 
 #[test]
-fn every_clause_holds_over_tls_and_in_clear() {
+fn every_clause_holds_over_tls_and_in_plaintext() {
     let Some(h2spec) = h2spec() else { return };
     let folder = tempfile::tempdir().unwrap();
     let (clear, tls) = (ports::free(), ports::free());
@@ -77,6 +77,6 @@ fn every_clause_holds_over_tls_and_in_clear() {
     assert_eq!(judge(&h2spec, tls, &["--tls", "--insecure"]), (CASES, Vec::new()));
     // In clear a listener serves HTTP/1.1 too. What does not begin with the preface is a request of HTTP/1.1, and a
     // malformed one: it is answered with 400 and the connection is closed. RFC 9113 §3.4 lets a server that gets an
-    // invalid preface do without GOAWAY, since the peer does not speak HTTP/2; h2spec wants a close without an answer.
+    // invalid preface do without GOAWAY, since the peer does not speak HTTP/2; h2spec wants a close without a response.
     assert_eq!(judge(&h2spec, clear, &[]), (CASES, vec!["Sends invalid connection preface".to_owned()]));
 }

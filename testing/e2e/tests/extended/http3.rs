@@ -1,4 +1,4 @@
-//! HTTP/3 with clients that others wrote: quic-go, and aioquic where Python can have it.
+//! HTTP/3 with third-party clients: quic-go and aioquic.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -85,7 +85,7 @@ ports: [{{port: {}}}]
     )
 }
 
-/// A backend of HTTP/1.1 that answers with a request's body, or with its method and path; to `/never` it does not.
+/// A backend of HTTP/1.1 that responds with a request's body, or with its method and path; to `/never` it does not.
 fn echo() -> SocketAddr {
     portcullis_testkit::backend::spawn(|stream| serve(&stream))
 }
@@ -169,7 +169,7 @@ fn dechunked(input: &mut impl BufRead) -> Vec<u8> {
     }
 }
 
-/// What a client says has worked.
+/// The checks that a client reports as passed.
 fn steps(client: &mut Command) -> Vec<String> {
     let output = client.stdin(Stdio::null()).stderr(Stdio::inherit()).output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
@@ -207,7 +207,7 @@ fn quic_go_is_served() {
 fn quic_go_is_served_by_envoy() {
     let Some(world) = World::with_envoy() else { return };
     let Some(mut client) = quic_go(&world) else { return };
-    // Envoy does not answer what comes to see whether another port would do (docs/tasks/envoy.md).
+    // Envoy does not respond to path validation probes from another port (docs/tasks/envoy.md).
     assert_eq!(steps(client.args(WEBSOCKET_KEY).arg("--stays")), QUIC_GO[..6]);
 }
 
@@ -261,9 +261,9 @@ fn aioquic_is_served_by_envoy() {
     assert_eq!(steps(client.args(WEBSOCKET_KEY)), AIOQUIC);
 }
 
-/// Clients that come by TCP learn the port that they have to ask, the offset included.
+/// Alt-Svc advertises the bound port, including the port offset.
 #[test]
-fn answers_over_tls_say_where_http3_is() {
+fn responses_over_tls_advertise_http3() {
     for world in [Some(World::start()), World::with_envoy()].into_iter().flatten() {
         says_where_http3_is(&world);
     }

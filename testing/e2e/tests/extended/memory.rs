@@ -1,4 +1,4 @@
-//! What comes and goes leaves no memory behind.
+//! Creating and deleting routes leaks no memory.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,14 +11,14 @@ use portcullis_e2e::{Backend, Portcullis, ports};
 
 /// Routes that come and go together.
 const ROUTES: usize = 22;
-/// How often they do, before memory is looked at for the first time, and before it is for the last.
+/// The number of rounds before the first and before the last memory reading.
 const ROUNDS: (usize, usize) = if cfg!(debug_assertions) { (100, 300) } else { (200, 1_000) };
-/// What memory may grow by: it is the allocator's, not ours.
+/// The allowed growth, which comes from the allocator.
 const GROWTH: u64 = 4 << 20;
 
 /// 22 routes that are made, used and deleted again and again, under another name and host each time.
 #[test]
-fn routes_come_and_go_without_a_trace() {
+fn creating_and_deleting_routes_leaks_nothing() {
     let (backend, port) = (Backend::named("web"), ports::free());
     let folder = tempfile::tempdir().unwrap();
     replace(&folder.path().join("gateway.yaml"), &gateway(port, backend.address.port()));
@@ -33,7 +33,7 @@ fn routes_come_and_go_without_a_trace() {
     assert!(late < early + GROWTH, "{early} bytes became {late}");
 }
 
-/// One round: the routes are there, the last of them is asked for, and they are gone.
+/// One round: create the routes, request the last one, delete them.
 fn come_and_go(folder: &Path, address: SocketAddr, round: usize) {
     let path = folder.join("routes.yaml");
     let host = format!("{}.{round}.test", ROUTES - 1);
@@ -71,7 +71,7 @@ fn gateway(port: u16, backend: u16) -> String {
     text
 }
 
-/// A route with something of everything that is compiled.
+/// A route that uses every kind of compiled feature.
 fn route(number: usize, round: usize) -> String {
     format!(
         "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r{number}-{round}}}\nspec:\n  \

@@ -4,7 +4,7 @@
 //! Every answer is checked against the versions that were valid between its request and its end; no
 //! connection may end; a change is served within 20 ms in the mean, counted from its file's rename.
 //!
-//! And 100 WebSockets that nothing of it concerns, through 2,000 changes.
+//! A further test keeps 100 idle WebSockets open through 2,000 unrelated changes.
 
 mod clients;
 mod versions;

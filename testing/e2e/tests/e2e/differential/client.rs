@@ -13,13 +13,13 @@ use crate::differential::outcome::Outcome;
 use crate::differential::requests::Request;
 use crate::differential::resources::{Site, marker};
 
-/// Longer than anything takes that works.
+/// A generous timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
-/// A client that keeps a connection in clear, and one for each server name.
+/// A client that keeps a connection in plaintext, and one for each server name.
 pub(crate) struct Client<'s> {
     ip: Ipv4Addr,
     site: &'s Site,
@@ -42,7 +42,7 @@ impl<'s> Client<'s> {
         client
     }
 
-    /// Asks once, or twice where a kept connection has ended meanwhile.
+    /// Sends a request, and sends it again if the keep-alive connection was closed meanwhile.
     pub(crate) fn ask(&mut self, request: &Request) -> Outcome {
         let kept = self.kept.remove(&request.server_name);
         let answer = kept.and_then(|kept| self.ask_over(kept, request));

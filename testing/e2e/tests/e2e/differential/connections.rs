@@ -1,4 +1,4 @@
-//! What holds on both engines and shows in no single request.
+//! Behaviour across requests and connections that both engines must share.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use crate::differential::{ENVOY, NATIVE, engines};
 
-/// Behind a load balancer the client is who the PROXY header names. HTTP/1.0 needs no Host (semantics §3).
+/// Behind a load balancer, the PROXY header identifies the client. HTTP/1.0 needs no Host (semantics §3).
 #[test]
-fn backends_are_told_of_the_client_that_the_proxy_protocol_names() {
+fn backends_see_the_client_address_from_the_proxy_protocol() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
@@ -28,7 +28,7 @@ fn backends_are_told_of_the_client_that_the_proxy_protocol_names() {
     }
 }
 
-/// Semantics 2.7: a rule's retries are every request's, however many fail at once.
+/// Semantics 2.7: every request gets its rule's retries, however many fail at once.
 #[test]
 fn many_requests_are_retried_at_once() {
     const MANY: usize = 20;
@@ -58,7 +58,7 @@ fn many_requests_are_retried_at_once() {
 /// Semantics 2.7: without `retry` a connection that cannot be made is followed by one to another endpoint, and with
 /// `attempts: 0` by none, though both rules have one backend.
 #[test]
-fn an_endpoint_that_is_not_there_is_followed_by_another_unless_the_rule_says_no() {
+fn a_failed_connect_tries_another_endpoint_unless_attempts_is_zero() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
     let once =
@@ -74,9 +74,10 @@ fn an_endpoint_that_is_not_there_is_followed_by_another_unless_the_rule_says_no(
     }
 }
 
-/// `localhost` has an address of IPv6 too, at which nobody listens; an answer may have more fields than Envoy's usual 100.
+/// `localhost` also resolves to an IPv6 address where nothing listens, and a response may exceed Envoy's default of
+/// 100 headers.
 #[test]
-fn a_backend_is_found_by_its_name_and_may_say_much() {
+fn a_backend_is_resolved_by_name_and_may_send_many_headers() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

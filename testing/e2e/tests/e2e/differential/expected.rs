@@ -1,4 +1,5 @@
-//! What has to become of a request, found without any table: all listeners are compared, then all matches.
+//! The oracle: finds the expected result of a request by comparing all listeners and all matches, without lookup
+//! tables.
 
 use std::sync::Arc;
 
@@ -8,22 +9,22 @@ use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path, pa
 use crate::differential::oracle::{self, Asked};
 use crate::differential::requests::Request;
 
-/// What has to become of a request.
+/// The expected result of a request.
 #[derive(Debug)]
 pub(crate) enum Expected {
     /// No listener takes its connection.
     Closed,
-    /// No rule takes it, and this is the answer.
+    /// No rule takes it, and this is the response.
     Status(u16),
     /// This rule takes it.
     Rule {
         name: String,
-        /// Whether it may end in an error, which does not say whose it is.
+        /// Whether it may end in an error response, which does not identify the rule.
         may_fail: bool,
     },
 }
 
-/// What resources mean.
+/// The resolved resources.
 pub(crate) struct Meaning(Arc<Model>);
 
 impl Meaning {
@@ -31,7 +32,8 @@ impl Meaning {
         Meaning(files::model(resources))
     }
 
-    /// Nothing where rules are matched on another request than this: one that it announces, or that a service makes of it.
+    /// `None` if rules are matched on a different request: the one that a preflight announces, or one modified by a
+    /// listener filter.
     pub(crate) fn expected(&self, request: &Request) -> Option<Expected> {
         let asked = asked(request);
         let listener = self.listener(&asked.host, request.server_name.is_some());

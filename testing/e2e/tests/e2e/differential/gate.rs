@@ -1,4 +1,4 @@
-//! A service that is asked whether requests may pass, and filters that ask it.
+//! A mock authorization service, and ExternalAuth filters that use it.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::differential::resources::choose;
 
-/// Mostly none, else one or two. Refusals say whose filter has asked.
+/// Usually no filter, sometimes one or two. A denial identifies the filter.
 pub(crate) fn filters(random: &mut Rng, whose: &str) -> Vec<Value> {
     let count = if random.u8(..6) == 0 { random.usize(1..3) } else { 0 };
     (0..count).map(|_| filter(random, whose)).collect()
@@ -47,7 +47,7 @@ fn serve(mut stream: &TcpStream) {
     }
 }
 
-/// Refuses a bad token. Under `/telling` it says what it has seen, and what some rules match on.
+/// Denies a bad token. Under `/telling` it returns what it received, and headers that some rules match on.
 fn answer(first: &str, mut fields: Vec<String>) -> String {
     fields.retain(|field| ["authorization:", "x-in:", "x-seen:"].iter().any(|name| field.starts_with(name)));
     fields.sort();

@@ -1,4 +1,4 @@
-//! What keeps somebody out does so on both engines, whatever a connection's age and a service's words.
+//! Protections hold on both engines, also on connections that predate them and for any response of the service.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use crate::differential::{ENVOY, NATIVE, engines, gate};
 
-/// Semantics §5: no open connection notices a change, and none is served by a half of it.
+/// Semantics §5: a change does not close open connections, and is never applied partially.
 #[test]
-fn a_connection_that_is_older_than_a_guard_is_guarded_and_stays() {
+fn a_new_protection_applies_to_open_connections() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let file = folder.path().join("all.yaml");
@@ -40,9 +40,9 @@ fn a_connection_that_is_older_than_a_guard_is_guarded_and_stays() {
     }
 }
 
-/// Semantics 1.8: who came before certificates were demanded has shown none.
+/// Semantics 1.8: a client that connected before mTLS was required has presented no certificate.
 #[test]
-fn a_connection_that_is_older_than_the_demand_for_certificates_is_misdirected() {
+fn a_connection_from_before_mtls_gets_421() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
     let listener =
@@ -73,9 +73,9 @@ fn a_connection_that_is_older_than_the_demand_for_certificates_is_misdirected() 
     }
 }
 
-/// A gRPC service's header takes the place of the client's; where it cannot be sent, nothing passes.
+/// A gRPC service's header replaces the client's. If it is invalid, the request is denied.
 #[test]
-fn a_backend_sees_the_word_of_a_grpc_service_or_no_request() {
+fn a_backend_gets_the_grpc_services_header_or_no_request() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let field = |number: u8, content: &[u8]| [&[number << 3 | 2, content.len() as u8], content].concat();
     for (word, expected) in [("ann", json!("ann")), ("ann\r\nx-admin: 1", Value::Null)] {
@@ -106,9 +106,9 @@ fn a_backend_sees_the_word_of_a_grpc_service_or_no_request() {
     }
 }
 
-/// A page may read a refusal as it may any answer of the rule, be it one that only redirects.
+/// A denial has the rule's CORS headers, even if the rule only redirects.
 #[test]
-fn a_refusal_has_the_cors_of_a_rule_without_backends() {
+fn a_rejection_has_the_cors_of_a_rule_without_backends() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let rule = "- filters:

@@ -1,4 +1,4 @@
-//! What no client should send: what the native data plane refuses and Envoy answers is a list, which docs/tasks/envoy.md prints.
+//! Malformed requests. Those that the native proxy rejects and Envoy serves are listed in docs/tasks/envoy.md.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -13,7 +13,7 @@ use super::{ENVOY, NATIVE, engines};
 const BEGIN: &str = "<!-- what Envoy answers: written by testing/e2e/tests/e2e/differential.rs -->\n";
 const END: &str = "<!-- end -->";
 
-/// Requests with faults, and what these are called.
+/// Malformed requests, with their descriptions.
 const FAULTY: [(&str, &str); 46] = [
     ("a head whose lines end in a bare LF", "GET / HTTP/1.1\nHost: a.test\n\n"),
     ("a line that ends in a bare LF", "GET / HTTP/1.1\r\nX: y\nHost: a.test\r\n\r\n"),
@@ -91,7 +91,7 @@ const FAULTY: [(&str, &str); 46] = [
 ];
 
 #[test]
-fn what_envoy_answers_and_we_refuse_is_listed() {
+fn requests_that_only_envoy_serves_are_documented() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
@@ -120,14 +120,14 @@ fn what_envoy_answers_and_we_refuse_is_listed() {
     }
 }
 
-/// Whether the first answer is one of success.
+/// Whether the first response is one of success.
 fn is_answered(server: SocketAddr, request: &str) -> bool {
     let mut stream = TcpStream::connect(server).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
     let mut answer = Vec::new();
     let mut part = [0; 4096];
-    // Whoever waits for more has not answered either.
+    // A server that waits for more input has not served the request.
     while let Ok(read @ 1..) = stream.read(&mut part) {
         answer.extend_from_slice(&part[..read]);
         if answer.windows(4).any(|end| end == b"\r\n\r\n") {

@@ -1,4 +1,4 @@
-//! What became of a request, in so far as the engines have to agree.
+//! The parts of a request's result on which the engines must agree.
 
 use std::collections::BTreeMap;
 
@@ -8,9 +8,9 @@ use serde_json::Value;
 use crate::differential::expected::Expected;
 use crate::differential::requests::Request;
 
-/// Headers of requests that are the connection's or a random number's.
+/// Request headers that are connection-specific or random.
 const OWN: [&str; 2] = ["x-request-id", "x-forwarded-for"];
-/// Headers of answers on which the engines have to agree.
+/// Headers of responses on which the engines have to agree.
 const TOLD: [&str; 11] = [
     "x-rule",
     "www-authenticate",
@@ -25,10 +25,10 @@ const TOLD: [&str; 11] = [
     "x-out-more",
 ];
 
-/// What became of a request.
+/// The result of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// That of HTTP, or of gRPC for a call that no backend answered; 0 without an answer.
+    /// The HTTP status, or the gRPC status of a local reply to a call; 0 without a response.
     pub(crate) status: u16,
     told: BTreeMap<&'static str, Vec<String>>,
     /// What the backend saw, if one did.
@@ -70,7 +70,7 @@ impl Outcome {
     }
 }
 
-/// What a status of HTTP is to a client of gRPC.
+/// The gRPC status that corresponds to an HTTP status.
 fn as_grpc(status: u16) -> u16 {
     match status {
         400 => 13,
@@ -85,7 +85,7 @@ fn as_grpc(status: u16) -> u16 {
 fn values(answer: &Answer, name: &str) -> Vec<String> {
     let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    // Envoy tells a scheme's own port where the request names one (docs/tasks/envoy.md).
+    // Envoy keeps a scheme's default port if the request has one (docs/tasks/envoy.md).
     let value_of = |value: &str| canonical(value.trim());
     fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
 }
@@ -99,7 +99,7 @@ fn canonical(url: &str) -> String {
     format!("{scheme}://{}{path}", authority.strip_suffix(own).unwrap_or(&authority))
 }
 
-/// What the stand-in saw: who it is, and the request as it came.
+/// The echo backend's name, and the request that it received.
 fn seen(echoed: &Value) -> BTreeMap<String, String> {
     let mut seen = BTreeMap::new();
     for part in ["service", "method", "path", "query", "host"] {

@@ -1,4 +1,4 @@
-//! Requests that meet them.
+//! Generates random requests for the generated resources.
 
 use fastrand::Rng;
 
@@ -77,7 +77,7 @@ const ORIGINS: [&str; 4] =
 /// A request, as it is written.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
-    /// What its connection was made for, if it comes over TLS.
+    /// The SNI of its connection, if it uses TLS.
     pub(crate) server_name: Option<String>,
     pub(crate) method: &'static str,
     pub(crate) host: String,
@@ -99,7 +99,7 @@ impl Request {
         }
     }
 
-    /// Whether it asks about another request (CORS).
+    /// Whether it is a CORS preflight request.
     pub(crate) fn is_preflight(&self) -> bool {
         self.headers.iter().any(|(name, _)| name.starts_with("access-control-"))
     }
@@ -109,7 +109,7 @@ impl Request {
         self.headers.iter().any(|(_, value)| CALL_TYPES.contains(value))
     }
 
-    /// As it goes over a connection.
+    /// The request's bytes on the wire.
     pub(crate) fn text(&self) -> String {
         let Request { method, host, target, version, headers, .. } = self;
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();

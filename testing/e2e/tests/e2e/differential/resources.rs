@@ -1,4 +1,4 @@
-//! Resources that collide.
+//! Generates random, overlapping resources.
 
 use fastrand::Rng;
 use portcullis_e2e::{TestCa, manifests, ports};
@@ -10,12 +10,12 @@ use crate::differential::{gate, rules};
 /// Hostnames of listeners and routes, each of which covers some of the others.
 const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a.test", "*.x.a.test"];
 
-/// What stays from round to round.
+/// The resources that are the same in every round.
 pub(crate) struct Site {
     pub(crate) clear_port: u16,
     pub(crate) tls_port: u16,
     pub(crate) authority: TestCa,
-    /// The certificate, and the service that is asked.
+    /// The certificate and the authorization service.
     lasting: String,
 }
 
@@ -47,7 +47,7 @@ impl Site {
         items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
         items.extend(rules::SERVICES.map(service));
         items.extend((0..random.usize(2..12)).map(|number| route(random, number, listeners.len())));
-        // Envoy finds the routes of large hosts otherwise than those of small ones.
+        // The Envoy translation uses a different matcher for hosts with many routes.
         for from in [0, 16, 32].into_iter().filter(|_| round % 2 == 1) {
             let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
             items.push(plain_route(&format!("filler-{from}"), &[], paths));

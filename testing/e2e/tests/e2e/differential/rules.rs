@@ -1,4 +1,4 @@
-//! Rules that collide. Each says in its answers which it is.
+//! Generates random, overlapping rules. Each identifies itself in a response header.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ fn common_filters(random: &mut Rng, name: &str) -> Vec<Value> {
     filters
 }
 
-/// The filter that names a rule in its answers, beside other changes of them.
+/// The filter that names a rule in its responses, beside other changes of them.
 pub(crate) fn naming(name: &str, mut changes: Value) -> Value {
     let others = changes["set"].as_array().cloned().unwrap_or_default();
     changes["set"] = others.into_iter().chain([json!({ "name": "x-rule", "value": name })]).collect();
@@ -164,7 +164,7 @@ fn path_change(random: &mut Rng, by_prefix: bool) -> Value {
     }
 }
 
-/// Of several backends one alone has a weight: shares are drawn by lot at Envoy.
+/// Only one backend has a weight, because Envoy picks among weighted backends randomly.
 fn backends(random: &mut Rng) -> Value {
     match random.u8(..12) {
         0 => json!([]),

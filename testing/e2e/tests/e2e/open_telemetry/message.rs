@@ -1,5 +1,4 @@
-//! Messages of Protocol Buffers, read by the numbers of their fields. The same numbers are asked of what Envoy sends, which so
-//! judges ours.
+//! Reads protobuf messages by field number. The same assertions run on Envoy's messages, which validates them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! An output that takes nothing stops no request, reload, health check or shutdown.
+//! A blocked log output stops no request, reload, health check or shutdown.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Write};

@@ -1,4 +1,4 @@
-//! A controller of a test: it gives proxies what resources mean, over connections that both ends show certificates for.
+//! A test controller that serves resolved resources to proxies over mTLS.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -18,12 +18,12 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc::UnboundedReceiver, watch};
 use tokio::time::timeout;
 
-/// Longer than anything takes that works.
+/// A generous timeout.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One that runs.
+/// A running controller.
 pub(crate) struct Controller {
-    /// Where proxies find it.
+    /// Its xDS address.
     pub(crate) address: SocketAddr,
     runtime: Runtime,
     server: Server,
@@ -32,18 +32,18 @@ pub(crate) struct Controller {
 }
 
 impl Controller {
-    /// Starts one anywhere.
+    /// Starts a controller on a free port.
     pub(crate) fn start(authority: &Authority) -> Controller {
         Controller::start_at((Ipv4Addr::LOCALHOST, 0).into(), authority)
     }
 
-    /// Starts one where another one was.
+    /// Starts a controller on a given address.
     pub(crate) fn start_at(address: SocketAddr, authority: &Authority) -> Controller {
         let own = authority.for_controller(None, SystemTime::now()).unwrap();
         Controller::start_with(address, &own, authority)
     }
 
-    /// Starts one that shows a certificate that is not a controller's.
+    /// Starts a server whose certificate is not a controller's.
     pub(crate) fn start_as(own: &Issued, authority: &Authority) -> Controller {
         Controller::start_with((Ipv4Addr::LOCALHOST, 0).into(), own, authority)
     }
@@ -65,7 +65,7 @@ impl Controller {
         Controller { address, runtime, server, events, translator: NativeTranslator::new() }
     }
 
-    /// Publishes what resources mean for a fleet; returns the versions that it consists of.
+    /// Publishes these resources to a fleet, and returns the versions of the result.
     pub(crate) fn publish(&mut self, fleet: &str, resources: &str) -> Versions {
         let snapshot = Arc::new(self.translator.update(&model(resources)).clone());
         self.server.publish(Audience::Cluster(fleet.into()), Arc::clone(&snapshot));
@@ -77,7 +77,7 @@ impl Controller {
         versions.into_iter().filter(|(_, resources)| !resources.is_empty()).collect()
     }
 
-    /// Waits for something that proxies say.
+    /// Waits for an event from a proxy.
     pub(crate) fn hear<T>(&mut self, wanted: impl Fn(&Event) -> Option<T>) -> T {
         let heard = async {
             loop {
@@ -90,7 +90,7 @@ impl Controller {
         self.runtime.block_on(async { timeout(PATIENCE, heard).await }).expect("it is said within a minute")
     }
 
-    /// Ends it without a word to anybody.
+    /// Stops the controller abruptly.
     pub(crate) fn kill(self) {
         self.runtime.shutdown_timeout(Duration::from_secs(5));
     }

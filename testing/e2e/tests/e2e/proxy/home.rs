@@ -1,4 +1,4 @@
-//! What a proxy of a test has on its disk.
+//! A test proxy's files.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ pub(crate) struct Home {
 }
 
 impl Home {
-    /// That of a proxy of a fleet.
+    /// The files for a proxy of this fleet.
     pub(crate) fn of(authority: &Authority, fleet: &str) -> Home {
         let home = Home { folder: tempfile::tempdir().unwrap() };
         fs::create_dir(home.certificates()).unwrap();
@@ -30,14 +30,14 @@ impl Home {
         self.folder.path().join("certificates")
     }
 
-    /// Puts other certificates in the place of those that it has.
+    /// Replaces its certificates.
     pub(crate) fn certify(&self, issued: &Issued) {
         for (name, text) in issued.data() {
             replace(&self.certificates().join(name), &text);
         }
     }
 
-    /// Has it trust somebody else.
+    /// Replaces its trusted CA.
     pub(crate) fn trust(&self, authority: &Authority) {
         replace(&self.certificates().join("ca.crt"), &authority.bundle());
     }

@@ -1,5 +1,4 @@
-//! A client of HTTP/3 that does as RFC 9114 §5.2 says: it goes elsewhere when it is told to, and asks again there what
-//! was not taken.
+//! An HTTP/3 client that follows RFC 9114 §5.2: after GOAWAY it reconnects and resends unprocessed requests.
 
 use std::future::poll_fn;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -18,7 +17,7 @@ use tokio::runtime::Runtime;
 /// How long anything may take.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The name that is asked for.
+/// The server name.
 pub(crate) const HOST: &str = "edge.test";
 
 type Stream = RequestStream<h3_quinn::BidiStream<Bytes>, Bytes>;
@@ -29,7 +28,7 @@ pub(crate) struct Client {
     config: quinn::ClientConfig,
     server: SocketAddr,
     connected: Option<Connected>,
-    /// How often it was told to go.
+    /// How many GOAWAYs it received.
     pub(crate) left: usize,
 }
 
@@ -38,9 +37,9 @@ struct Connected {
     requests: SendRequest<h3_quinn::OpenStreams, Bytes>,
 }
 
-/// Why a request has no answer.
+/// Why a request has no response.
 pub(crate) enum Unanswered {
-    /// It was not taken, and may be sent elsewhere.
+    /// It was not processed, and may be resent on another connection.
     Left,
     Failed(String),
 }
@@ -109,7 +108,7 @@ impl Client {
         self.runtime.block_on(stream.send_data(Bytes::from_static(part))).unwrap();
     }
 
-    /// The status of the answer, once the request is whole.
+    /// The status of the response, once the request is whole.
     pub(crate) fn finish(&self, stream: &mut Stream) -> Result<u16, Unanswered> {
         self.runtime.block_on(async {
             let answered = async {
@@ -121,7 +120,7 @@ impl Client {
         })
     }
 
-    /// The next part of the answer's body; none where it ends.
+    /// The next part of the response's body; none where it ends.
     pub(crate) fn receive(&self, stream: &mut Stream) -> Result<Option<Vec<u8>>, String> {
         self.runtime.block_on(async {
             let part = tokio::time::timeout(PATIENCE, stream.recv_data()).await;
@@ -140,7 +139,7 @@ impl Client {
         Ok(body)
     }
 
-    /// The answer to a request without a body, wherever it is taken.
+    /// The response to a request without a body, wherever it is taken.
     pub(crate) fn get(&mut self, path: &str) -> Result<(u16, Vec<u8>), String> {
         loop {
             let mut stream = self.begin("GET", path)?;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::Connection;
 
-/// How many there are, and how long each thinks between an answer and its next request.
+/// How many there are, and how long each thinks between a response and its next request.
 const CLIENTS: usize = 4;
 const THOUGHT: Duration = Duration::from_millis(2);
 
-/// Clients that ask, and note how long each answer takes.
+/// Clients that ask, and note how long each response takes.
 pub(crate) struct Bystanders {
     over: Arc<AtomicBool>,
     clients: Vec<JoinHandle<Vec<Duration>>>,

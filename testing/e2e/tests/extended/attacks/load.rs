@@ -27,7 +27,7 @@ pub(crate) struct Load {
     pub(crate) rate: usize,
 }
 
-/// A load under way.
+/// A load in flight.
 pub(crate) struct Running {
     over: Arc<AtomicBool>,
     thread: JoinHandle<()>,

@@ -1,4 +1,4 @@
-//! Files one after the other, as `kubectl apply` takes them: the last word on an object counts.
+//! Applies files in order, like `kubectl apply`: the last version of an object wins.
 
 use std::fs;
 use std::path::Path;

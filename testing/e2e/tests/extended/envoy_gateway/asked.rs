@@ -1,4 +1,4 @@
-//! What is asked of what an example serves.
+//! The requests sent to each example, with their expected responders.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
@@ -16,7 +16,7 @@ pub(crate) enum Ask {
     Http(u16, &'static str, &'static str, &'static str),
     /// `http://HOST/PATH`: a backend of the test.
     Backend(u16, &'static str, &'static str),
-    /// `http://HOST/PATH`: nobody that is there, so that the proxy answers with this status.
+    /// `http://HOST/PATH`: nobody that is there, so that the proxy responds with this status.
     Status(u16, &'static str, &'static str, u16),
     /// A call of gRPC to a host: the stand-in of a Service.
     Grpc(u16, &'static str, &'static str),
@@ -29,7 +29,7 @@ pub(crate) enum Ask {
 }
 
 impl Ask {
-    /// What is wrong with the answer.
+    /// What is wrong with the response.
     pub(crate) fn wrong(&self, offset: u16) -> Option<String> {
         match self {
             Ask::Http(port, host, path, service) => {
@@ -65,7 +65,7 @@ fn at(port: u16, offset: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port + offset))
 }
 
-/// A stand-in says for which Service it stands.
+/// An echo backend reports the Service that it replaces.
 fn stood_in(answer: &std::io::Result<Answer>, service: &str) -> Option<String> {
     let echoed = |answer: &Answer| serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
     let is_right = answer.as_ref().is_ok_and(|answer| echoed(answer)["service"] == *service);

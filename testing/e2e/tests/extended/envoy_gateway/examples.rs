@@ -1,4 +1,4 @@
-//! What becomes of each example of Envoy Gateway v1.9.1.
+//! The expected result for each example of Envoy Gateway v1.9.1.
 
 use crate::envoy_gateway::asked::Ask::{self, Backend, Grpc, Http, Status, Tcp, Tls, Udp};
 
@@ -8,14 +8,14 @@ pub(crate) struct Example {
     pub(crate) file: &'static str,
     /// The examples that its documentation has applied before it.
     pub(crate) after: &'static [&'static str],
-    /// What its documentation has typed in, or somebody else bring along.
+    /// Further manifests that its documentation applies inline or installs separately.
     pub(crate) beside: &'static str,
-    /// What is replaced in it: what is outside stands for itself in no test. `BACKEND` is the port of a backend here.
+    /// Text replacements, so that no test contacts an external host. `BACKEND` is the port of a local backend.
     pub(crate) replaced: &'static [(&'static str, &'static str)],
-    /// What is asked, and who answers.
+    /// The requests and their expected responders.
     pub(crate) asks: &'static [Ask],
-    /// Code and words of what `check` may say of it beside notes: kinds and fields that have no effect yet, and what is
-    /// wrong with the example itself.
+    /// The diagnostics that `check` may report besides notes, by code and text: unsupported kinds and fields, and
+    /// errors in the example itself.
     pub(crate) lacks: &'static [&'static str],
 }
 
@@ -42,7 +42,7 @@ const fn quick(file: &'static str, lacks: &'static [&'static str]) -> Example {
     Example { lacks, after: QUICK_START, ..alone(file, QUICKLY) }
 }
 
-/// An example that is whole in itself.
+/// A self-contained example.
 const fn alone(file: &'static str, asks: &'static [Ask]) -> Example {
     Example { file, after: &[], beside: "", replaced: &[], asks, lacks: &[] }
 }
@@ -162,7 +162,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     },
     quick("redis/redis.yaml", &[]),
     quick("standalone/envoy-gateway.yaml", &[OWN_CONFIGURATION]),
-    // Nobody knows `local-server.local`.
+    // `local-server.local` does not resolve.
     alone("standalone/quickstart-containers.yaml", &[Status(8888, "www.example.com", "/", 503)]),
     Example {
         replaced: &[("port: 3000", "port: BACKEND")],

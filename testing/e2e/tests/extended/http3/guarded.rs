@@ -1,4 +1,4 @@
-//! Listeners for HTTP/3 that ask for client certificates let in whoever has one, and nobody else.
+//! HTTP/3 listeners with mTLS accept only clients with a valid certificate.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ fn client_certificates(engine: &[String]) {
     assert!(ask(Some(&stranger.issue(&["client.test"]))).is_err(), "nor with another authority's");
 }
 
-/// The status of an answer to somebody who shows this certificate.
+/// The response status for a client with this certificate.
 fn get(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let asked = async { tokio::time::timeout(PATIENCE, answer(world, shown)).await };

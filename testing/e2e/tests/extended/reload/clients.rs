@@ -1,4 +1,4 @@
-//! Connections that ask, check and go on for as long as the test lasts.
+//! Connections that send requests and verify the responses for the whole test.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,20 +20,20 @@ use crate::reload::world::{BACKENDS, HOST, World};
 /// What the connections speak.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protocol {
-    /// HTTP/1.1 in clear.
+    /// HTTP/1.1 in plaintext.
     Http1,
     /// HTTP/2 over TLS.
     Http2OverTls,
 }
 
-/// Between an answer and the next request of a connection, so that the machine has room for the changes.
+/// Between a response and the next request of a connection, so that the machine has room for the changes.
 const PAUSE: Duration = Duration::from_millis(4);
 /// Failures that are kept to be shown.
 const SHOWN: usize = 10;
 
 /// What the connections saw.
 pub(crate) struct Seen {
-    /// Right answers.
+    /// Correct responses.
     pub(crate) answers: u64,
     /// The first wrong or missing ones.
     pub(crate) failures: Vec<String>,
@@ -59,7 +59,7 @@ struct Answer {
 }
 
 impl Load {
-    /// Opens the connections; returns once each has its first answer.
+    /// Opens the connections; returns once each has its first response.
     pub(crate) fn start(
         protocol: Protocol,
         connections: usize,

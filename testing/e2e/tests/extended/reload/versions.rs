@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// What changes under load and shows in an answer.
+/// What changes under load and shows in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aspect {
     /// The route's response header.
@@ -50,7 +50,7 @@ impl History {
         }
     }
 
-    /// Why an answer is wrong for a request of this time, if it is: no version that fits it was valid then.
+    /// Why a response is wrong for a request of this time, if it is: no version that fits it was valid then.
     pub(crate) fn fault(
         &self,
         aspect: Aspect,

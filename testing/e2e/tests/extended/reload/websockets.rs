@@ -1,4 +1,4 @@
-//! WebSockets that say nothing while everything beside them changes.
+//! Idle WebSockets survive unrelated changes.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -14,7 +14,7 @@ use crate::reload::world::{self, Change, HOST, World};
 const WEBSOCKETS: usize = 100;
 const CHANGES: usize = 2000;
 
-/// A backend that says back what is said.
+/// An echo backend.
 fn backend() -> SocketAddr {
     portcullis_testkit::backend::spawn(|stream| {
         let Ok(mut socket) = tungstenite::accept(stream) else { return };
@@ -68,7 +68,7 @@ fn answers(socket: &mut WebSocket<Box<dyn Stream>>, said: String) -> bool {
 }
 
 #[test]
-fn idle_websockets_outlive_what_does_not_concern_them() {
+fn idle_websockets_survive_unrelated_changes() {
     let _alone = world::alone();
     let mut world = World::start(Arc::new(History::default()));
     world.write("websockets.yaml", &resources(backend()));

@@ -94,7 +94,7 @@ impl World {
         world
     }
 
-    /// Where it listens in clear.
+    /// Where it listens in plaintext.
     pub(crate) fn http(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.http))
     }
@@ -104,7 +104,7 @@ impl World {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.https))
     }
 
-    /// The authority of its certificates.
+    /// The CA of its certificates.
     pub(crate) fn authority(&self) -> &TestCa {
         &self.authority
     }
@@ -158,7 +158,7 @@ impl World {
         self.beside = !self.beside;
         self.write("gateway.yaml", &self.gateway());
         let renamed = Instant::now();
-        // What is not the host under load falls to the listener without a hostname, whose only route answers 302.
+        // What is not the host under load falls to the listener without a hostname, whose only route responds with 302.
         let expected = if self.beside { 302 } else { 404 };
         self.until_status("beside.test", expected);
         renamed.elapsed()
@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    /// Writes a file as careful tools do: beside its place, then renamed into it.
+    /// Writes a file atomically, by renaming a temporary one.
     pub(crate) fn write(&self, name: &str, text: &str) {
         replace(&self.folder.path().join(name), text);
     }
