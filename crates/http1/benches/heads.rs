@@ -28,7 +28,7 @@ const SMALL: &[u8] = b"GET / HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n\r\n";
 const RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\nServer: nginx\r\nDate: Mon, 30 Nov 2026 03:00:00 GMT\r\n\
 Content-Type: text/plain\r\nContent-Length: 12\r\nConnection: keep-alive\r\nETag: \"5f-12\"\r\n\r\n";
 
-/// The least of many short rounds, since all else is interference by other work of the machine.
+/// The minimum of many short rounds, since anything above it is interference from other load.
 fn measure(name: &str, bytes: usize, mut once: impl FnMut()) {
     const ROUNDS: u32 = 2_000;
     const TIMES: u32 = 200;

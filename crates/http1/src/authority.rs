@@ -5,12 +5,12 @@ use std::net::Ipv6Addr;
 use crate::error::HeadError;
 use crate::syntax;
 
-/// A checked authority without user information.
+/// A validated authority without userinfo.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Authority<'a> {
     /// The host as written: a registered name, an IPv4 address, or an IPv6 address in brackets. May be empty.
     pub host: &'a [u8],
-    /// The port, where one is written.
+    /// The port, if present.
     pub port: Option<u16>,
 }
 
@@ -18,9 +18,9 @@ impl<'a> Authority<'a> {
     /// Reads an authority.
     ///
     /// # Errors
-    /// [`HeadError::Userinfo`] where it has user information (RFC 9110 §4.2.4 has recipients treat it as an error),
-    /// [`HeadError::Host`] for anything else that is not `uri-host [ ":" port ]`. Zone identifiers and future IP
-    /// literals are refused: they mean nothing beyond the host that wrote them.
+    /// [`HeadError::Userinfo`] if it has userinfo (RFC 9110 §4.2.4 requires recipients to treat that as an error),
+    /// and [`HeadError::Host`] for anything else that is not `uri-host [ ":" port ]`. Zone identifiers and
+    /// IPvFuture literals are rejected, because they mean nothing outside the sender.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, HeadError> {
         let (host, port) = match bytes {
             [b'[', ..] => split_literal(bytes)?,
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_and_ports_are_told_apart() {
+    fn splits_host_and_port() {
         for (text, host, port) in [
             ("a.example", "a.example", None),
             ("a.example:80", "a.example", Some(80)),
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_authority_is_refused() {
+    fn rejects_invalid_authorities() {
         for text in [
             "a b",
             "a/b",

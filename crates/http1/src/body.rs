@@ -6,7 +6,7 @@ use crate::fields::Fields;
 use crate::framing::Framing;
 use crate::limits::ChunkLimits;
 
-/// Reads the body of one message after the other; memory for trailers is kept.
+/// Decodes the bodies of successive messages, reusing its trailer buffer.
 #[derive(Debug, Clone, Default)]
 pub struct BodyDecoder {
     state: State,
@@ -15,7 +15,7 @@ pub struct BodyDecoder {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Bytes still to come; 0 is the end.
+    /// Bytes remaining. 0 is the end.
     Length(u64),
     Chunked,
     UntilClose,
@@ -34,7 +34,7 @@ impl BodyDecoder {
         Self { state: State::default(), chunks: ChunkDecoder::new(limits) }
     }
 
-    /// Begins a body. That of [`Framing::Tunnel`] is empty: what follows is not HTTP.
+    /// Starts a body. For [`Framing::Tunnel`] it is empty, because what follows is not HTTP.
     pub fn start(&mut self, framing: Framing) {
         self.chunks.reset();
         self.state = match framing {
@@ -45,10 +45,10 @@ impl BodyDecoder {
         };
     }
 
-    /// The next piece, and how many bytes of `input` were used up to its end; see [`ChunkDecoder::decode`].
+    /// Returns the number of bytes of `input` consumed and the next piece; see [`ChunkDecoder::decode`].
     ///
     /// # Errors
-    /// What is wrong with the framing; the connection must be closed.
+    /// If the framing is invalid. The connection must be closed.
     pub fn decode<'a>(&mut self, input: &'a [u8]) -> Result<(usize, Piece<'a>), BodyError> {
         match &mut self.state {
             State::Chunked => self.chunks.decode(input),
@@ -63,7 +63,7 @@ impl BodyDecoder {
         }
     }
 
-    /// Whether the body was read to its end; a body that ends with its connection never is.
+    /// Whether the body is complete. A close-delimited body is complete only after [`close`](Self::close).
     #[must_use]
     pub fn is_ended(&self) -> bool {
         match self.state {
@@ -73,7 +73,7 @@ impl BodyDecoder {
         }
     }
 
-    /// How many bytes are still to come, where that is known.
+    /// The number of bytes remaining, if known.
     #[must_use]
     pub fn remaining(&self) -> Option<u64> {
         match self.state {
@@ -83,10 +83,10 @@ impl BodyDecoder {
         }
     }
 
-    /// The connection ended.
+    /// Signals that the connection has closed.
     ///
     /// # Errors
-    /// [`BodyError::Incomplete`] unless the body is whole, or ends so (RFC 9112 §8).
+    /// [`BodyError::Incomplete`] unless the body is complete or close-delimited (RFC 9112 §8).
     pub fn close(&mut self) -> Result<(), BodyError> {
         if self.state == State::UntilClose {
             self.state = State::Length(0);

@@ -1,5 +1,4 @@
-//! The chunked transfer coding (RFC 9112 §7.1): [`decode`] yields the data where it lies, [`encode`] frames data
-//! without touching it.
+//! The chunked transfer coding (RFC 9112 §7.1). Neither [`decode`] nor [`encode`] needs to copy the data.
 
 pub(crate) mod decode;
 pub(crate) mod encode;

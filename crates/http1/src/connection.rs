@@ -5,11 +5,11 @@ use crate::head::Version;
 use crate::known::{Known, KnownSet};
 use crate::syntax;
 
-/// Names that Connection cannot have dropped: they frame or route the message, and RFC 9110 §7.6.1 forbids naming
-/// a field that is meant for every recipient. Such a nomination is ignored.
+/// Fields that Connection cannot remove. They frame or route the message, and RFC 9110 §7.6.1 forbids listing a
+/// field that is meant for every recipient. Listing one of them has no effect.
 const KEPT: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength, Known::ContentType]);
 
-/// What the Connection field of a head said.
+/// The options in a head's Connection field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ConnectionOptions {
     /// `close`
@@ -18,9 +18,9 @@ pub struct ConnectionOptions {
     pub keep_alive: bool,
     /// `upgrade`
     pub upgrade: bool,
-    /// The sender takes trailers: TE lists `trailers` (RFC 9110 §10.1.4).
+    /// The sender accepts trailers: TE lists `trailers` (RFC 9110 §10.1.4).
     pub trailers: bool,
-    /// Other fields were named, to be dropped with it.
+    /// Whether it lists other fields, which are then hop-by-hop too.
     pub(crate) nominates: bool,
 }
 
@@ -57,7 +57,7 @@ fn accepts_trailers(coding: &[u8]) -> bool {
     coding.eq_ignore_ascii_case(b"trailers")
 }
 
-/// The Upgrade field where it is in effect: HTTP/1.1, named by Connection, and not to `h2c`.
+/// The Upgrade field, if it applies: the version is HTTP/1.1, Connection lists it, and it does not offer `h2c`.
 pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Version) -> Option<Span> {
     if version != Version::Http11 || !options.upgrade || !fields.has(Known::Upgrade) {
         return None;
@@ -70,7 +70,7 @@ pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Vers
     (offered && !http2).then_some(first.value)
 }
 
-/// Removes the nominated fields and those that are never forwarded.
+/// Removes the fields that Connection lists, and those that are always hop-by-hop.
 pub(crate) fn strip(fields: &mut Fields, options: ConnectionOptions) {
     if options.nominates {
         drop_nominated(fields);

@@ -1,12 +1,12 @@
-//! What can be wrong with a message, and what to answer.
+//! Parse errors and their response statuses.
 
 use thiserror::Error;
 
-/// Why a head was refused.
+/// Why a head was rejected.
 ///
-/// After any of these an HTTP/1 connection cannot be trusted to be in step and must be closed; on HTTP/2 and 3 only
-/// the stream ends, since framing there does not depend on the head. For a response from an upstream the answer
-/// is 502 whatever [`HeadError::status`] says.
+/// After any of these an HTTP/1 connection may be out of sync and must be closed. On HTTP/2 and 3 only the stream
+/// ends, since framing there does not depend on the head. For an upstream's response the client gets 502,
+/// regardless of [`HeadError::status`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Error)]
 #[non_exhaustive]
 pub enum HeadError {
@@ -25,7 +25,7 @@ pub enum HeadError {
     /// RFC 9110 §9.1: the method is not a token.
     #[error("method is not a token")]
     Method,
-    /// RFC 9112 §3.2: the request target has none of the four forms, or not the one its method asks for.
+    /// RFC 9112 §3.2: the request target has none of the four forms, or not the one that its method requires.
     #[error("malformed request target")]
     Target,
     /// RFC 9112 §3.2: a character that the request target may not hold.
@@ -43,7 +43,7 @@ pub enum HeadError {
     /// RFC 9112 §2.3: the version is not `HTTP/` DIGIT `.` DIGIT.
     #[error("malformed HTTP version")]
     Version,
-    /// RFC 9110 §15.6.6: a version that is not spoken here.
+    /// RFC 9110 §15.6.6: an unsupported version.
     #[error("HTTP version not supported")]
     UnsupportedVersion,
     /// RFC 9112 §4: not `HTTP-version SP 3DIGIT SP [ reason-phrase ]`.
@@ -91,13 +91,13 @@ pub enum HeadError {
     /// RFC 9113 §8.3: a pseudo-field among the fields, or a missing or malformed one.
     #[error("invalid pseudo-header field")]
     PseudoField,
-    /// RFC 9113 §8.2.2: a field of one connection on HTTP/2 or 3.
+    /// RFC 9113 §8.2.2: a connection-specific field on HTTP/2 or 3.
     #[error("connection-specific field in a multiplexed protocol")]
     ConnectionField,
     /// RFC 9110 §8.6: a Content-Length that is not one decimal number.
     #[error("malformed Content-Length")]
     ContentLength,
-    /// RFC 9112 §6.3: more than one Content-Length, be they equal or not.
+    /// RFC 9112 §6.3: more than one Content-Length, even if they are equal.
     #[error("more than one Content-Length")]
     RepeatedContentLength,
     /// RFC 9112 §6.3: both Content-Length and Transfer-Encoding.
@@ -109,13 +109,13 @@ pub enum HeadError {
     /// RFC 9112 §6.1: Transfer-Encoding in HTTP/1.0.
     #[error("Transfer-Encoding in HTTP/1.0")]
     TransferEncodingInHttp10,
-    /// RFC 9110 §15.2.2, §7.8: a 101 that was not asked for, or to another protocol than asked for.
+    /// RFC 9110 §15.2.2, §7.8: a 101 without an upgrade request, or to a protocol that was not offered.
     #[error("protocol switch that was not asked for")]
     UnexpectedSwitch,
 }
 
 impl HeadError {
-    /// The status to answer a request with.
+    /// The response status for a request with this error.
     #[must_use]
     pub fn status(self) -> u16 {
         match self {
@@ -168,7 +168,7 @@ impl HeadError {
     }
 }
 
-/// Why a body could not be read. The connection must be closed: where the next message begins is unknown.
+/// Why a body could not be read. The connection must be closed, because the start of the next message is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Error)]
 #[non_exhaustive]
 pub enum BodyError {
@@ -196,7 +196,7 @@ pub enum BodyError {
 }
 
 impl BodyError {
-    /// The status to answer a request with, where an answer is still possible.
+    /// The response status for a request with this error, if a response can still be sent.
     #[must_use]
     pub fn status(self) -> u16 {
         match self {

@@ -1,8 +1,8 @@
-//! The fields of a head or trailer section: one text, and a list of where each name and value lies in it.
+//! The fields of a head or trailer section: one text buffer, and the spans of each name and value in it.
 
 use crate::known::{Known, KnownSet};
 
-/// A part of a head's text.
+/// A range in a head's text buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Span {
     pub(crate) start: u32,
@@ -36,13 +36,13 @@ pub(crate) struct Entry {
     pub(crate) known: Option<Known>,
 }
 
-/// Field lines in order, with names in the case they came in.
+/// Field lines in order, with names in their original case.
 ///
 /// Names compare without regard to case (RFC 9110 §5.1) and lookups do not allocate. [`Fields::clear`] keeps the
 /// memory, so a connection that reuses its heads stops allocating after a few requests.
 ///
-/// Values and names that are added must be valid (RFC 9110 §5.5); those that a parser of this crate or the `http`
-/// crate accepted are.
+/// Added names and values must be valid (RFC 9110 §5.5). Anything accepted by this crate's parsers or by the `http`
+/// crate is.
 #[derive(Debug, Clone, Default)]
 pub struct Fields {
     pub(crate) text: Vec<u8>,
@@ -57,7 +57,7 @@ impl Fields {
         Self::default()
     }
 
-    /// Forgets all fields and keeps the memory.
+    /// Removes all fields and keeps the buffers.
     pub fn clear(&mut self) {
         self.text.clear();
         self.entries.clear();
@@ -108,7 +108,7 @@ impl Fields {
 
     /// The values of this name, in order.
     pub fn get_all<'a, 'n>(&'a self, name: &'n [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
-        let wanted = Wanted::new(name);
+        let wanted = NameMatcher::new(name);
         let entries = if wanted.may_be_in(self.known) { self.entries.as_slice() } else { &[] };
         entries.iter().filter(move |e| wanted.is(e, &self.text)).map(|e| e.value.of(&self.text))
     }
@@ -130,15 +130,15 @@ impl Fields {
         self.entries.push(entry);
     }
 
-    /// Makes `value` the only value of this name: the first line of it keeps its place, others go; without one, a
-    /// line is added at the end.
+    /// Makes `value` the only value of this name. It replaces the first such line and the others are removed. If
+    /// there is none, a line is appended.
     pub fn set(&mut self, name: &[u8], value: &[u8]) {
-        let wanted = Wanted::new(name);
+        let wanted = NameMatcher::new(name);
         let line = self.append_line(name, value, wanted.known);
         self.place(line, |e, text| wanted.is(e, text));
     }
 
-    /// As [`Fields::set`] for Host, with a part of the text as value.
+    /// Like [`Fields::set`] for Host, with a span of the text as the value.
     pub(crate) fn set_host(&mut self, authority: Span) {
         let name = self.begin_line(b"Host");
         let start = self.text.len();
@@ -147,9 +147,9 @@ impl Fields {
         self.place(line, |e, _| e.known == Some(Known::Host));
     }
 
-    /// Removes every line of this name; says whether there was one.
+    /// Removes every line with this name, and returns whether there was one.
     pub fn remove(&mut self, name: &[u8]) -> bool {
-        let wanted = Wanted::new(name);
+        let wanted = NameMatcher::new(name);
         if !wanted.may_be_in(self.known) {
             return false;
         }
@@ -162,7 +162,7 @@ impl Fields {
         self.entries.len() < before
     }
 
-    /// Removes every line of a known name; says whether there was one.
+    /// Removes every line with a known name, and returns whether there was one.
     pub fn remove_known(&mut self, known: Known) -> bool {
         if !self.has(known) {
             return false;
@@ -172,8 +172,8 @@ impl Fields {
         true
     }
 
-    /// Removes every line of a name that becomes one of `known` when underscores become hyphens: to CGI and its heirs
-    /// (RFC 3875 §4.1.18) both are the same variable.
+    /// Removes every line whose name equals one of `known` if underscores are read as hyphens. CGI and similar
+    /// interfaces (RFC 3875 §4.1.18) map both to the same variable.
     pub fn remove_aliases(&mut self, known: KnownSet) {
         let text = &self.text;
         self.entries.retain(|e| {
@@ -183,8 +183,8 @@ impl Fields {
         });
     }
 
-    /// Joins the lines of Cookie into one with `; ` between, as HTTP/1 needs where HTTP/2 and 3 allow one line a
-    /// cookie (RFC 9113 §8.2.3).
+    /// Joins the Cookie lines with `; `. HTTP/2 and 3 allow one line per cookie, but HTTP/1 does not (RFC 9113
+    /// §8.2.3).
     pub fn join_cookies(&mut self) {
         let is_cookie = |e: &Entry| e.known == Some(Known::Cookie);
         if self.known_values(Known::Cookie).nth(1).is_none() {
@@ -193,9 +193,9 @@ impl Fields {
         let name = self.begin_line(Known::Cookie.name().as_bytes());
         let start = self.text.len();
         for at in 0..self.entries.len() {
-            // An empty one adds nothing: at an end it would leave white space there, which HTTP/1 drops from values.
-            let says = |e: &Entry| is_cookie(e) && !e.value.is_empty();
-            let Some(cookie) = self.entries.get(at).copied().filter(says) else { continue };
+            // Skip empty values: at either end they would leave white space, which HTTP/1 trims.
+            let has_value = |e: &Entry| is_cookie(e) && !e.value.is_empty();
+            let Some(cookie) = self.entries.get(at).copied().filter(has_value) else { continue };
             if self.text.len() > start {
                 self.text.extend_from_slice(b"; ");
             }
@@ -211,14 +211,14 @@ impl Fields {
         self.known_values(known).flat_map(crate::syntax::list).any(|t| t.eq_ignore_ascii_case(token))
     }
 
-    /// Appends bytes that are no field line, such as a rewritten path, to the text.
+    /// Appends bytes that are not a field line, such as a rewritten path, to the text.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> Span {
         let start = self.text.len();
         self.text.extend_from_slice(bytes);
         Span::new(start, self.text.len())
     }
 
-    /// Appends a part of the text once more.
+    /// Appends a copy of a span of the text.
     fn append_again(&mut self, part: Span) {
         let range = part.start as usize..part.end as usize;
         if self.text.get(range.clone()).is_some() {
@@ -249,7 +249,8 @@ impl Fields {
         Entry { name, value, line_end: value.end.saturating_add(2), known }
     }
 
-    /// Puts `line` where the first line that it `replaces` is, and removes the others; or at the end.
+    /// Replaces the first line for which `replaces` is true and removes the other such lines. If there is none,
+    /// appends `line`.
     fn place(&mut self, line: Entry, replaces: impl Fn(&Entry, &[u8]) -> bool) {
         let mut placed = false;
         let text = &self.text;
@@ -268,14 +269,14 @@ impl Fields {
     }
 }
 
-/// A name that is looked for.
+/// A field name to search for.
 #[derive(Clone, Copy)]
-struct Wanted<'a> {
+struct NameMatcher<'a> {
     name: &'a [u8],
     known: Option<Known>,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> NameMatcher<'a> {
     fn new(name: &'a [u8]) -> Self {
         Self { name, known: Known::from_name(name) }
     }

@@ -24,8 +24,8 @@ pub enum Framing {
 }
 
 impl Framing {
-    /// How a response framed so is framed for an HTTP/1 client of `version`: an unknown length is chunked for
-    /// HTTP/1.1, and ends with the connection for HTTP/1.0, which knows no chunks (RFC 9112 §6.1).
+    /// The framing of this response towards an HTTP/1 client. A body of unknown length is chunked for HTTP/1.1, and
+    /// close-delimited for HTTP/1.0, which has no chunked coding (RFC 9112 §6.1).
     #[must_use]
     pub fn for_client(self, version: Version) -> Self {
         match (self, version) {
@@ -36,15 +36,16 @@ impl Framing {
     }
 }
 
-/// The length a message states, and whether it is chunked.
-struct Stated {
+/// A message's declared length, and whether it is chunked.
+struct DeclaredFraming {
     length: Option<u64>,
     chunked: bool,
 }
 
-/// Reads both framing fields; the two together, repetitions, and anything but a number or `chunked` are errors, in
-/// either direction: a proxy that repairs them disagrees with someone about where the message ends (RFC 9112 §11.2).
-fn stated(fields: &Fields, version: Version) -> Result<Stated, HeadError> {
+/// Reads Content-Length and Transfer-Encoding. Having both, repeating one, or any value other than a number or
+/// `chunked` is an error in either direction: a proxy that repairs them disagrees with some peer about where the
+/// message ends (RFC 9112 §11.2).
+fn declared(fields: &Fields, version: Version) -> Result<DeclaredFraming, HeadError> {
     let has_length = fields.has(Known::ContentLength);
     if fields.has(Known::TransferEncoding) {
         if version == Version::Http10 {
@@ -56,16 +57,16 @@ fn stated(fields: &Fields, version: Version) -> Result<Stated, HeadError> {
         let mut codings = fields.known_values(Known::TransferEncoding);
         return match (codings.next(), codings.next()) {
             (Some(coding), None) if coding.eq_ignore_ascii_case(b"chunked") => {
-                Ok(Stated { length: None, chunked: true })
+                Ok(DeclaredFraming { length: None, chunked: true })
             }
             _ => Err(HeadError::TransferEncoding),
         };
     }
-    Ok(Stated { length: stated_length(fields)?, chunked: false })
+    Ok(DeclaredFraming { length: declared_length(fields)?, chunked: false })
 }
 
 /// The one Content-Length of `fields`, if there is one.
-pub(crate) fn stated_length(fields: &Fields) -> Result<Option<u64>, HeadError> {
+pub(crate) fn declared_length(fields: &Fields) -> Result<Option<u64>, HeadError> {
     if !fields.has(Known::ContentLength) {
         return Ok(None);
     }
@@ -78,7 +79,7 @@ pub(crate) fn stated_length(fields: &Fields) -> Result<Option<u64>, HeadError> {
 
 /// An HTTP/1 request's framing (RFC 9112 §6.3, rules 3 to 7).
 pub(crate) fn request(fields: &Fields, version: Version) -> Result<Framing, HeadError> {
-    let Stated { length, chunked } = stated(fields, version)?;
+    let DeclaredFraming { length, chunked } = declared(fields, version)?;
     Ok(match length {
         _ if chunked => Framing::Chunked,
         Some(length) => Framing::Length(length),
@@ -86,10 +87,10 @@ pub(crate) fn request(fields: &Fields, version: Version) -> Result<Framing, Head
     })
 }
 
-/// An HTTP/2 or 3 request's framing, where the end of the stream rules and Content-Length must agree with it
-/// (RFC 9113 §8.1.1). `ended` says that no body follows the head.
+/// An HTTP/2 or 3 request's framing. The end of the stream is authoritative and Content-Length must agree with it
+/// (RFC 9113 §8.1.1). `ended` means that no body follows the head.
 pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadError> {
-    match (stated_length(fields)?, ended) {
+    match (declared_length(fields)?, ended) {
         (None | Some(0), true) => Ok(Framing::None),
         (Some(_), true) => Err(HeadError::ContentLength),
         (Some(length), false) => Ok(Framing::Length(length)),
@@ -97,21 +98,21 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
     }
 }
 
-/// An HTTP/1 response's framing to a request of `method` (RFC 9112 §6.3), and whether fields spoke of a body where
-/// there can be none.
+/// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3), and whether its fields declare a
+/// body where none is allowed.
 pub(crate) fn response(
     fields: &Fields,
     version: Version,
     status: u16,
     method: Method,
 ) -> Result<(Framing, bool), HeadError> {
-    let Stated { length, chunked } = stated(fields, version)?;
+    let DeclaredFraming { length, chunked } = declared(fields, version)?;
     let claims_body = chunked || length.is_some_and(|length| length > 0);
     Ok(match status {
         101 => (Framing::Tunnel, claims_body),
         200..=299 if method == Method::Connect => (Framing::Tunnel, claims_body),
         100..=199 | 204 => (Framing::None, claims_body),
-        // What a 304, or an answer to HEAD, says of a body is about another response (RFC 9112 §6.1).
+        // In a 304 or a response to HEAD, the framing fields describe another response (RFC 9112 §6.1).
         304 => (Framing::None, false),
         _ if method == Method::Head => (Framing::None, false),
         _ if chunked => (Framing::Chunked, false),

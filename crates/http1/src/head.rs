@@ -21,7 +21,7 @@ pub enum Version {
     Http3,
 }
 
-/// What heads of both directions have in common.
+/// The methods common to request and response heads.
 macro_rules! head {
     ($head:ident) => {
         impl $head {
@@ -31,7 +31,7 @@ macro_rules! head {
                 Self::default()
             }
 
-            /// Forgets the content and keeps the memory.
+            /// Clears the head and keeps its buffers.
             pub fn clear(&mut self) {
                 let mut fields = std::mem::take(&mut self.fields);
                 fields.clear();
@@ -50,15 +50,15 @@ macro_rules! head {
                 self.framing
             }
 
-            /// What Connection said.
+            /// The options in the Connection field.
             #[must_use]
             pub fn connection(&self) -> ConnectionOptions {
                 self.connection
             }
 
-            /// Removes what belongs to the connection that the message came by: the fields that Connection names and
-            /// those of [`KnownSet::NOT_FORWARDED`](crate::KnownSet::NOT_FORWARDED). What this crate's writer needs of
-            /// them is kept.
+            /// Removes the hop-by-hop fields: those that Connection lists, and
+            /// [`KnownSet::NOT_FORWARDED`](crate::KnownSet::NOT_FORWARDED). The information that this crate's
+            /// writer needs from them is kept.
             pub fn strip_hop_by_hop(&mut self) {
                 crate::connection::strip(&mut self.fields, self.connection);
             }
@@ -71,9 +71,9 @@ head!(ResponseHead);
 
 /// A request head.
 ///
-/// It comes from [`RequestParser`](crate::RequestParser), or from [`RequestHead::start_multiplexed`] and
-/// [`RequestHead::finish_multiplexed`], and is valid then: there is no other way to fill one. All its text lies in
-/// one buffer, which is kept when the head is used again.
+/// It can only be filled by [`RequestParser`](crate::RequestParser), or by [`RequestHead::start_multiplexed`] and
+/// [`RequestHead::finish_multiplexed`], which validate it. All of its text is in one buffer, which is kept when the
+/// head is reused.
 #[derive(Debug, Clone, Default)]
 pub struct RequestHead {
     /// The fields, in which Host (if there is one) equals [`RequestHead::authority`].
@@ -115,8 +115,8 @@ impl RequestHead {
         self.target.scheme
     }
 
-    /// Host and port that the request is for, from the target or else from Host; none for an HTTP/1.0 request
-    /// without Host and for an empty Host, which meet only listeners that name no host.
+    /// The request's host and port, from the target or else from Host. `None` for an HTTP/1.0 request without Host
+    /// and for an empty Host. Such requests match only listeners without a hostname.
     #[must_use]
     pub fn authority(&self) -> Option<&[u8]> {
         Some(self.target.authority.of(&self.fields.text)).filter(|a| !a.is_empty())
@@ -150,22 +150,22 @@ impl RequestHead {
         self.target.query.map(|q| q.of(&self.fields.text))
     }
 
-    /// RFC 9112 §3.2.4: OPTIONS with an absolute target that has neither path nor query goes on as `*`.
-    pub(crate) fn asks_for_server_options(&self) -> bool {
+    /// RFC 9112 §3.2.4: OPTIONS with an absolute target that has neither path nor query is forwarded as `*`.
+    pub(crate) fn is_server_wide_options(&self) -> bool {
         self.method == Method::Options
             && self.target.form == TargetForm::Absolute
             && self.target.path.is_empty()
             && self.target.query.is_none()
     }
 
-    /// Whether the client wants the connection to live on after this exchange (RFC 9112 §9.3).
+    /// Whether the client wants to keep the connection open after this exchange (RFC 9112 §9.3).
     #[must_use]
     pub fn keep_alive(&self) -> bool {
         self.connection.keep_alive(self.version)
     }
 
-    /// The protocols that an HTTP/1.1 client offers to switch to (RFC 9110 §7.8), kept when hop-by-hop fields are
-    /// stripped. `h2c` is never offered on: a tunnel of HTTP/2 would carry requests past every rule.
+    /// The protocols that an HTTP/1.1 client offers to upgrade to (RFC 9110 §7.8). They survive the stripping of
+    /// hop-by-hop fields. `h2c` is never forwarded, because requests in an HTTP/2 tunnel would bypass every rule.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
         self.upgrade.map(|u| u.of(&self.fields.text))
@@ -224,12 +224,12 @@ pub struct ResponseHead {
     pub(crate) framing: Framing,
     pub(crate) connection: ConnectionOptions,
     pub(crate) upgrade: Option<Span>,
-    /// Fields spoke of a body where there can be none: what follows on the connection is not to be trusted.
-    pub(crate) suspect: bool,
+    /// Whether the fields declared a body where none is allowed. The connection must then not be reused.
+    pub(crate) has_forbidden_body: bool,
 }
 
 impl ResponseHead {
-    /// Begins a response that does not come from HTTP/1: made here, or read by another HTTP version's library.
+    /// Starts a response that was not parsed from HTTP/1: a local reply, or one received over HTTP/2 or 3.
     pub fn start(&mut self, version: Version, status: u16) {
         self.clear();
         self.version = version;
@@ -264,7 +264,7 @@ impl ResponseHead {
     #[must_use]
     pub fn keep_alive(&self) -> bool {
         let framed = !matches!(self.framing, Framing::UntilClose | Framing::Tunnel);
-        framed && !self.suspect && self.connection.keep_alive(self.version)
+        framed && !self.has_forbidden_body && self.connection.keep_alive(self.version)
     }
 
     /// The protocol that a 101 switches to.

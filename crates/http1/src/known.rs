@@ -8,7 +8,7 @@ const LONGEST: usize = 30;
 /// Declares [`Known`] with the lower-case name of each member.
 macro_rules! known {
     ($($(#[$doc:meta])* $id:ident = $name:literal,)*) => {
-        /// A field name that has its own identity, so that asking for it costs one bit test.
+        /// A well-known field name. Checking for its presence costs one bit test.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[repr(u8)]
         #[allow(missing_docs, reason = "each member is the field of that name")]
@@ -69,13 +69,13 @@ known! {
 }
 
 impl Known {
-    /// The member with this name in any case, if there is one.
+    /// The known field with this name, ignoring case.
     #[must_use]
     pub fn from_name(name: &[u8]) -> Option<Self> {
         if syntax::is_token(name) { Self::from_token(name) } else { None }
     }
 
-    /// The member with this name in any case but for underscores in place of hyphens, if there is one.
+    /// The known field with this name, ignoring case and reading underscores as hyphens.
     pub(crate) fn from_alias(name: &[u8]) -> Option<Self> {
         let mut hyphens = [0; LONGEST];
         let hyphens = hyphens.get_mut(..name.len())?;
@@ -137,7 +137,7 @@ impl Known {
     }
 }
 
-/// Whether a token equals `lower` of the same length but for case.
+/// Whether a token equals `lower`, which has the same length, ignoring case.
 ///
 /// Setting bit 5 makes letters lower case and leaves `-` and digits; no other token character becomes one of these,
 /// so whole words can be compared. The two words overlap where the length is between powers of two.
@@ -174,9 +174,8 @@ fn token_is(token: &[u8], lower: &[u8]) -> bool {
 pub struct KnownSet(u64);
 
 impl KnownSet {
-    /// Fields of one connection, which are not forwarded as received (RFC 9110 §7.6.1), and those that frame the
-    /// message, which the writer sets anew. `HTTP2-Settings` belongs to an upgrade that is not taken
-    /// (RFC 9113 §3.1).
+    /// The hop-by-hop fields (RFC 9110 §7.6.1) and Transfer-Encoding. They are not forwarded as received; the
+    /// writer sets its own. `HTTP2-Settings` belongs to the h2c upgrade, which is not supported (RFC 9113 §3.1).
     pub const NOT_FORWARDED: Self = Self::of(&[
         Known::Connection,
         Known::Http2Settings,

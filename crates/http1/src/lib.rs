@@ -1,7 +1,7 @@
-//! HTTP/1 for a proxy, both directions, strict and without I/O; and the heads that all HTTP versions share.
+//! A strict, sans-I/O HTTP/1 codec for both sides of a proxy, and the message heads that all HTTP versions share.
 //!
-//! Bytes go in cut anywhere, and each is looked at once; text lies in one buffer per head, which is reused, so that
-//! a connection in its stride allocates nothing. What cannot be framed unambiguously is an error, never repaired.
+//! Input may be split anywhere, and each byte is scanned once. Each head has one reusable text buffer, so a
+//! connection in steady state allocates nothing. Ambiguous framing is an error and is never repaired.
 //!
 //! Read in this order:
 //! - [`RequestHead`], [`ResponseHead`] and their [`Fields`]; [`Known`] names cost one bit test
@@ -10,7 +10,7 @@
 //! - [`Framing`], [`BodyDecoder`], [`ChunkDecoder`] and [`ChunkHead`]: where a body ends, reading and writing it
 //! - [`ConnectionOptions`]: persistence, upgrades, hop-by-hop fields
 //! - [`write_request`] and [`write_response`]
-//! - [`HeadError`] and [`BodyError`]: what was wrong, the status to answer, and a name for metrics
+//! - [`HeadError`] and [`BodyError`]: the error, its response status, and its name in metrics
 #![forbid(unsafe_code)]
 
 mod authority;

@@ -3,8 +3,8 @@
 /// Limits on one head: the start line and the fields, or a trailer section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeadLimits {
-    /// Bytes of the whole block: start line, fields, and the empty line. 1 to 2³² − 1; a larger value counts as
-    /// that. Default [`HeadLimits::BLOCK`].
+    /// Bytes of the whole block: start line, fields and the empty line. 1 to 2³² − 1; larger values are clamped.
+    /// Default [`HeadLimits::BLOCK`].
     pub block: usize,
     /// Number of field lines. Default [`HeadLimits::FIELDS`].
     pub fields: usize,
@@ -13,11 +13,11 @@ pub struct HeadLimits {
 impl HeadLimits {
     /// 64 KiB, in bytes: the same for every HTTP version, and room for the large cookies seen in practice.
     pub const BLOCK: usize = 64 * 1024;
-    /// 256 field lines: HTTP/2 clients split cookies into a field line each, so a tighter limit meets honest
+    /// 256 field lines. HTTP/2 clients send one field line per cookie, so a lower limit would reject legitimate
     /// requests.
     pub const FIELDS: usize = 256;
 
-    /// The block limit, never more than spans can address.
+    /// The block limit, clamped to what spans can address.
     pub(crate) fn block_bytes(self) -> usize {
         self.block.min(u32::MAX as usize)
     }
@@ -29,7 +29,7 @@ impl Default for HeadLimits {
     }
 }
 
-/// Limits on chunked framing beside those of its trailer section.
+/// Limits on chunked framing and its trailer section.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunkLimits {
     /// Bytes of extensions in one chunk's line. Default [`ChunkLimits::EXTENSIONS`].
@@ -43,7 +43,7 @@ pub struct ChunkLimits {
 impl ChunkLimits {
     /// 256 bytes: extensions are hardly ever used, and are dropped (RFC 9112 §7.1.1 asks for a bound).
     pub const EXTENSIONS: usize = 256;
-    /// 16 KiB: one-byte chunks with long extensions must not make a sender's work cheap and ours dear.
+    /// 16 KiB. Otherwise one-byte chunks with long extensions would be cheap to send and expensive to parse.
     pub const TOTAL_EXTENSIONS: usize = 16 * 1024;
     /// 16 hexadecimal digits hold any `u64`; more could only be leading zeros, which no sender needs.
     pub(crate) const SIZE_DIGITS: u8 = 16;

@@ -6,19 +6,19 @@ use crate::known::Known;
 use crate::limits::HeadLimits;
 use crate::syntax;
 
-/// Finds lines in input that grows, looking at each byte once.
+/// Finds lines in a growing input, scanning each byte once.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Lines {
     /// Where the current line begins.
     start: usize,
-    /// Up to where the current line is known to hold no LF.
+    /// How far the current line has been scanned for LF.
     seen: usize,
-    /// The number of whole lines.
+    /// The number of complete lines.
     count: usize,
 }
 
 impl Lines {
-    /// Whether nothing was consumed or looked at.
+    /// Whether no input has been scanned yet.
     pub(crate) fn is_fresh(self) -> bool {
         self.seen == 0
     }
@@ -33,8 +33,8 @@ impl Lines {
         self.count
     }
 
-    /// The next whole line, without its CRLF. `Ok(None)` asks for more input; `BlockTooLarge` means that the line
-    /// does not end within `limit` bytes of the input.
+    /// The next complete line, without its CRLF. `Ok(None)` means that more input is needed, and `BlockTooLarge`
+    /// that the line does not end within `limit` bytes of the input.
     pub(crate) fn next(&mut self, input: &[u8], limit: usize) -> Result<Option<Span>, HeadError> {
         let within = input.get(..limit).unwrap_or(input);
         let Some(ahead) = memchr::memchr(b'\n', within.get(self.seen..).unwrap_or_default()) else {
@@ -66,7 +66,7 @@ pub(crate) fn field(
     let name_len = syntax::token_len(bytes);
     let (name, rest) = bytes.split_at_checked(name_len).unwrap_or_default();
     let [b':', value @ ..] = rest else {
-        return Err(no_name(name, rest));
+        return Err(field_name_error(name, rest));
     };
     if name.is_empty() {
         return Err(HeadError::FieldName);
@@ -88,7 +88,7 @@ pub(crate) fn field(
     Ok(())
 }
 
-/// `value` reaches to `end`; its span without white space around it.
+/// The span of `value`, which ends at `end`, without surrounding white space.
 fn value_span(value: &[u8], end: usize) -> Span {
     let trimmed_start = syntax::trim_ows_start(value);
     let trimmed = syntax::trim_ows_end(trimmed_start);
@@ -97,7 +97,7 @@ fn value_span(value: &[u8], end: usize) -> Span {
 }
 
 /// Why a line does not begin with `token ":"`, given its token and what follows.
-fn no_name(name: &[u8], rest: &[u8]) -> HeadError {
+fn field_name_error(name: &[u8], rest: &[u8]) -> HeadError {
     match rest.first() {
         None => HeadError::FieldLine,
         Some(b' ' | b'\t') if name.is_empty() => HeadError::ObsFold,
@@ -109,9 +109,9 @@ fn no_name(name: &[u8], rest: &[u8]) -> HeadError {
     }
 }
 
-/// Checks whole lines, of which there are `count`, for control characters: done once for a block, where vector
-/// instructions pay. Each line is known to end with CRLF, so that a control character beyond these is one too many;
-/// only then it matters which.
+/// Checks `count` complete lines for control characters. This runs once per block, where vector instructions pay
+/// off. Each line is known to end with CRLF, so lines are inspected individually only if there are more control
+/// characters than that.
 pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
     if syntax::count_controls(lines) == 2 * count {
         return Ok(());
@@ -125,7 +125,7 @@ pub(crate) fn check_line(line: &[u8]) -> Result<(), HeadError> {
     if syntax::is_field_content(line) { Ok(()) } else { Err(control_character(line)) }
 }
 
-/// Which control character of `bytes` is at fault.
+/// The error for the first control character in `bytes`.
 pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
     match bytes.iter().find(|&&b| (b < 0x20 && b != b'\t') || b == 0x7f) {
         Some(b'\r') => HeadError::BareCr,
@@ -134,7 +134,7 @@ pub(crate) fn control_character(bytes: &[u8]) -> HeadError {
     }
 }
 
-/// A CR or NUL in a start line says more than what is wrong with the line because of it.
+/// Prefers reporting a CR or NUL in a start line to the syntax error that it caused.
 pub(crate) fn line_error(line: &[u8], error: HeadError) -> HeadError {
     match control_character(line) {
         HeadError::FieldValue => error,

@@ -1,6 +1,6 @@
 //! Request methods.
 
-/// A request method, for decisions; the bytes as received are kept by the head.
+/// A parsed request method. The head keeps the original bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Method {
     /// GET
@@ -44,7 +44,7 @@ impl Method {
         }
     }
 
-    /// RFC 9110 §9.2.2: whether doing it twice is as good as once, so that a request may be sent again.
+    /// RFC 9110 §9.2.2: whether the method is idempotent, so that a request may be retried.
     #[must_use]
     pub fn is_idempotent(self) -> bool {
         matches!(self, Self::Get | Self::Head | Self::Put | Self::Delete | Self::Options | Self::Trace)

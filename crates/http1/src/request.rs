@@ -10,7 +10,7 @@ use crate::syntax;
 use crate::target::Target;
 use crate::validate;
 
-/// Reads request heads from input that grows, looking at each byte once however it is cut.
+/// Parses request heads from a growing input, scanning each byte once however the input is split.
 #[derive(Debug, Clone, Default)]
 pub struct RequestParser {
     limits: HeadLimits,
@@ -34,18 +34,19 @@ impl RequestParser {
         Self { limits, ..Self::default() }
     }
 
-    /// Whether part of a head was seen: a client that then falls silent is slow, one before it is merely idle.
+    /// Whether part of a head has been received. A client that stalls after that is slow; before it, it is only
+    /// idle.
     #[must_use]
     pub fn in_head(&self) -> bool {
         !self.lines.is_fresh()
     }
 
-    /// Reads on. `input` begins where the head begins and is the same in each call, but for what was appended.
-    /// Returns how many bytes the head had once it is whole; `head` is valid then, and the parser ready for the
-    /// next one. `Ok(None)` asks for more input.
+    /// Continues parsing. `input` starts at the beginning of the head, and may only grow between calls. Once the
+    /// head is complete, returns its length in bytes; `head` is then valid and the parser is ready for the next
+    /// one. `Ok(None)` means that more input is needed.
     ///
     /// # Errors
-    /// What is wrong with the head, as early as it is known.
+    /// If the head is invalid, as soon as that is known.
     pub fn parse(&mut self, input: &[u8], head: &mut RequestHead) -> Result<Option<usize>, HeadError> {
         if self.lines.is_fresh() {
             head.clear();
@@ -120,7 +121,7 @@ fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), 
     Ok(())
 }
 
-/// RFC 9112 §2.3: `HTTP/` DIGIT `.` DIGIT, of which 1.0 and 1.1 are spoken.
+/// RFC 9112 §2.3: `HTTP/` DIGIT `.` DIGIT. Only 1.0 and 1.1 are supported.
 pub(crate) fn version(bytes: &[u8]) -> Result<Version, HeadError> {
     match bytes {
         b"HTTP/1.1" => Ok(Version::Http11),
@@ -139,7 +140,7 @@ mod tests {
     use super::*;
     use crate::{ConnectionField, write_request};
 
-    /// The promise that a connection in its stride allocates nothing.
+    /// A connection in steady state allocates nothing.
     #[test]
     fn memory_is_kept_from_request_to_request() {
         let input = b"GET http://b/ HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: 1\r\n\r\n";

@@ -11,7 +11,7 @@ use crate::method::Method;
 use crate::request::version;
 use crate::syntax;
 
-/// What must be known of the request to read its response.
+/// The properties of a request that parsing its response depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Exchange<'a> {
     /// The method that was sent.
@@ -20,7 +20,7 @@ pub struct Exchange<'a> {
     pub upgrade: Option<&'a [u8]>,
 }
 
-/// Reads response heads from input that grows, looking at each byte once however it is cut.
+/// Parses response heads from a growing input, scanning each byte once however the input is split.
 #[derive(Debug, Clone, Default)]
 pub struct ResponseParser {
     limits: HeadLimits,
@@ -35,17 +35,17 @@ impl ResponseParser {
         Self { limits, ..Self::default() }
     }
 
-    /// Forgets what was read of a head: another connection's follows.
+    /// Discards a partial head, so that the parser can be used for another connection.
     pub fn restart(&mut self) {
         *self = Self::new(self.limits);
     }
 
-    /// Reads on; see [`RequestParser::parse`](crate::RequestParser::parse). After an
-    /// [interim](ResponseHead::is_interim) response the next one to the same request follows.
+    /// Continues parsing; see [`RequestParser::parse`](crate::RequestParser::parse). An
+    /// [interim](ResponseHead::is_interim) response is followed by another response to the same request.
     ///
     /// # Errors
-    /// What is wrong with the head. The rules are as strict as for requests: an upstream whose framing is in doubt
-    /// could hand one client another's response.
+    /// If the head is invalid. The rules are as strict as for requests, because ambiguous framing could deliver one
+    /// client's response to another.
     pub fn parse(
         &mut self,
         input: &[u8],
@@ -92,7 +92,7 @@ impl ResponseParser {
 
 fn finish(exchange: Exchange<'_>, head: &mut ResponseHead) -> Result<(), HeadError> {
     let framing = framing::response(&head.fields, head.version, head.status, exchange.method)?;
-    (head.framing, head.suspect) = framing;
+    (head.framing, head.has_forbidden_body) = framing;
     head.connection = ConnectionOptions::of(&head.fields);
     head.upgrade = connection::upgrade(&head.fields, head.connection, head.version);
     if head.status == 101 && !switch_was_offered(exchange.upgrade, head.upgrade()) {
@@ -107,8 +107,8 @@ fn switch_was_offered(offered: Option<&[u8]>, switched: Option<&[u8]>) -> bool {
     syntax::list(switched).all(|to| syntax::list(offered).any(|from| from.eq_ignore_ascii_case(to)))
 }
 
-/// `HTTP-version SP 3DIGIT SP [ reason-phrase ]`; the second space may be missing together with the phrase, as
-/// widespread servers have it.
+/// `HTTP-version SP 3DIGIT SP [ reason-phrase ]`. The second space may be missing along with the phrase, because
+/// widely used servers omit it.
 fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), HeadError> {
     let bytes = line.of(input);
     if !syntax::is_field_content(bytes) {
@@ -129,29 +129,29 @@ fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), 
 }
 
 impl ResponseHead {
-    /// Settles what [`ResponseParser`] would have settled, for a response begun with [`ResponseHead::start`] whose
-    /// fields came from HTTP/2 or 3. `ended` says that no body follows.
+    /// Determines the framing of a response that was begun with [`ResponseHead::start`] and whose fields came from
+    /// HTTP/2 or 3. `ended` means that no body follows.
     ///
     /// # Errors
     /// For Content-Length that is repeated, malformed, or at odds with `ended`.
     pub fn finish_multiplexed(&mut self, ended: bool, method: Method) -> Result<(), HeadError> {
         let bodiless = method == Method::Head || matches!(self.status, 100..=199 | 204 | 304);
         if bodiless {
-            // What it says of a body is about another response, and is told to the client: it has to be one length.
-            framing::stated_length(&self.fields)?;
+            // Its Content-Length describes another response, but is forwarded to the client, so it must be valid.
+            framing::declared_length(&self.fields)?;
             self.framing = framing::Framing::None;
             return Ok(());
         }
         self.framing = match framing::multiplexed(&self.fields, ended)? {
-            // An answer that ends with its head has an empty body to HTTP/1, which would look for its end else.
+            // HTTP/1 needs an explicit empty body here, or the client would wait for one.
             framing::Framing::None => framing::Framing::Length(0),
-            stated => stated,
+            declared => declared,
         };
         Ok(())
     }
 
-    /// Makes it the 101 by which a server of HTTP/1.1 would have switched to a protocol, where a stream of HTTP/2 or 3
-    /// has become a tunnel for it (RFC 8441 §5).
+    /// Turns the response into the equivalent HTTP/1.1 101, after an HTTP/2 or 3 stream has become a tunnel for
+    /// `protocol` (RFC 8441 §5).
     pub fn finish_switch(&mut self, protocol: &[u8]) {
         self.status = 101;
         self.framing = framing::Framing::Tunnel;
@@ -163,7 +163,7 @@ impl ResponseHead {
 mod tests {
     use super::*;
 
-    /// The promise that a connection in its stride allocates nothing.
+    /// A connection in steady state allocates nothing.
     #[test]
     fn memory_is_kept_from_response_to_response() {
         let long = format!("HTTP/1.1 200 OK\r\n{}\r\n", "X: 1\r\n".repeat(200));

@@ -57,22 +57,23 @@ pub(crate) fn is_token(bytes: &[u8]) -> bool {
     !bytes.is_empty() && all(bytes, TOKEN)
 }
 
-/// What a path and query may hold: visible US-ASCII but `#`. Laxer than RFC 3986 (which also excludes `"<>\^{|}`
-/// and the backquote), because widespread clients send those and none of them can change how a message is framed.
+/// Whether all bytes are allowed in a path or query: visible US-ASCII except `#`. This is laxer than RFC 3986
+/// (which also excludes `"<>\^{|}` and the backquote), because widely used clients send those and none of them
+/// affects framing.
 pub(crate) fn is_target(bytes: &[u8]) -> bool {
     !any(bytes, |b| !b.is_ascii_graphic() | (b == b'#'))
 }
 
-/// Whether `bad` holds for a byte; blocks have no early exit, so that they become vector instructions.
+/// Whether `bad` is true for any byte. There is no early exit within a block, so that it vectorises.
 fn any(bytes: &[u8], bad: impl Fn(u8) -> bool) -> bool {
     let found = |block: &[u8]| block.iter().fold(false, |found, &b| found | bad(b));
     let (blocks, rest) = bytes.as_chunks::<16>();
     blocks.iter().any(|block| found(block)) || found(rest)
 }
 
-/// How many bytes are control characters, horizontal tab, CR and LF among them.
+/// The number of control characters, including horizontal tab, CR and LF.
 ///
-/// Counts in a `u8` as long as it can hold the count, since then it becomes vector instructions.
+/// Each block is counted in a `u8`, so that it vectorises.
 pub(crate) fn count_controls(bytes: &[u8]) -> usize {
     const BLOCK: usize = 192;
     let control = |b: u8| u8::from((b < 0x20) | (b == 0x7f));
@@ -81,7 +82,7 @@ pub(crate) fn count_controls(bytes: &[u8]) -> usize {
     blocks.iter().map(|block| usize::from(count(block))).sum::<usize>() + usize::from(count(rest))
 }
 
-/// RFC 3986 §3.2.2: `reg-name`, IPv4 addresses included; percent-encodings are checked to be whole.
+/// RFC 3986 §3.2.2: `reg-name`, including IPv4 addresses. Percent-encodings must be complete.
 pub(crate) fn is_reg_name(bytes: &[u8]) -> bool {
     all(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || whole_escapes(bytes))
 }

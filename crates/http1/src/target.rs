@@ -43,7 +43,7 @@ impl Scheme {
     }
 }
 
-/// Where the parts of a target lie. An empty path of an absolute target means `/`.
+/// The spans of a target's parts. An empty path in an absolute target means `/`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Target {
     pub(crate) form: TargetForm,
@@ -80,7 +80,7 @@ impl Target {
         }
     }
 
-    /// RFC 9112 §3.2.3: only host and port, both there.
+    /// RFC 9112 §3.2.3: only host and port, and both are required.
     fn authority_form(bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         match Authority::parse(bytes)? {
             Authority { host: [_, ..], port: Some(_) } => {

@@ -7,7 +7,7 @@ use crate::limits::HeadLimits;
 use crate::lines::{self, Lines};
 
 /// Known fields that may not be trailers (RFC 9110 §6.5.1): framing, routing, authentication, request modifiers,
-/// controls, content format; and what a proxy itself asserts.
+/// controls and content format, plus the fields that a proxy sets itself.
 const FORBIDDEN: KnownSet = KnownSet::of(&[
     Known::Authorization,
     Known::CacheControl,
@@ -70,7 +70,8 @@ pub(crate) struct TrailerParser {
 }
 
 impl TrailerParser {
-    /// Takes from `input` what belongs to the section; returns how much that was and whether the section is whole.
+    /// Consumes the part of `input` that belongs to the section. Returns its length and whether the section is
+    /// complete.
     pub(crate) fn take(&mut self, input: &[u8], limits: HeadLimits) -> Result<(usize, bool), HeadError> {
         let mut taken = 0;
         loop {
@@ -93,7 +94,7 @@ impl TrailerParser {
         }
     }
 
-    /// Gives the fields their text, without those that may not be here.
+    /// Moves the text into the fields and drops forbidden trailers.
     fn finish(&mut self) {
         self.fields.text = std::mem::take(&mut self.text);
         let text = &self.fields.text;
@@ -101,12 +102,12 @@ impl TrailerParser {
         self.fields.known = self.fields.known.without(FORBIDDEN);
     }
 
-    /// The fields of a section that is whole.
+    /// The fields of a complete section.
     pub(crate) fn fields(&self) -> &Fields {
         &self.fields
     }
 
-    /// Forgets the section and keeps the memory.
+    /// Clears the section and keeps the buffers.
     pub(crate) fn clear(&mut self) {
         if self.text.capacity() == 0 {
             self.text = std::mem::take(&mut self.fields.text);
@@ -121,7 +122,7 @@ impl TrailerParser {
 mod tests {
     use super::*;
 
-    /// The promise that a connection in its stride allocates nothing, be sections whole or cut off.
+    /// A connection in steady state allocates nothing, whether sections are complete or truncated.
     #[test]
     fn memory_is_kept_from_section_to_section() {
         let mut parser = TrailerParser::default();

@@ -27,7 +27,7 @@ pub(crate) fn http1(head: &mut RequestHead) -> Result<(), HeadError> {
     if host.is_none() && head.version != Version::Http10 {
         return Err(HeadError::MissingHost);
     }
-    settle_authority(head, host)?;
+    resolve_authority(head, host)?;
     head.framing = framing::request(&head.fields, head.version)?;
     head.connection = ConnectionOptions::of(&head.fields);
     head.upgrade = connection::upgrade(&head.fields, head.connection, head.version);
@@ -47,21 +47,21 @@ fn single_host(head: &RequestHead) -> Result<Option<Span>, HeadError> {
 }
 
 /// The target's authority wins and replaces Host (RFC 9112 §3.2.2); else Host is the authority.
-fn settle_authority(head: &mut RequestHead, host: Option<Span>) -> Result<(), HeadError> {
+fn resolve_authority(head: &mut RequestHead, host: Option<Span>) -> Result<(), HeadError> {
     let text = &head.fields.text;
     let host_parts = Authority::parse(host.unwrap_or_default().of(text))?;
-    let stated = head.target.authority;
-    if stated.is_empty() {
+    let declared = head.target.authority;
+    if declared.is_empty() {
         head.target.authority = host.unwrap_or_default();
         head.host_len = u32::try_from(host_parts.host.len()).unwrap_or(u32::MAX);
         head.port = host_parts.port;
         return Ok(());
     }
-    let parts = Authority::parse(stated.of(text))?;
+    let parts = Authority::parse(declared.of(text))?;
     head.host_len = u32::try_from(parts.host.len()).unwrap_or(u32::MAX);
     head.port = parts.port;
-    if host.is_none_or(|host| host.of(text) != stated.of(text)) {
-        head.fields.set_host(stated);
+    if host.is_none_or(|host| host.of(text) != declared.of(text)) {
+        head.fields.set_host(declared);
     }
     Ok(())
 }
@@ -107,8 +107,8 @@ impl RequestHead {
         Ok(())
     }
 
-    /// Begins a head of extended CONNECT (RFC 8441 §4) with its pseudo-fields and `:protocol`: that of the request
-    /// with which an HTTP/1.1 client asks for an upgrade to this protocol, so GET without a body.
+    /// Starts the head of an extended CONNECT (RFC 8441 §4) from its pseudo-fields and `:protocol`. The head is
+    /// that of the equivalent HTTP/1.1 upgrade request: a GET without a body.
     ///
     /// # Errors
     /// As for [`start_multiplexed`](Self::start_multiplexed).
@@ -135,11 +135,11 @@ impl RequestHead {
         Ok(())
     }
 
-    /// Checks a head of HTTP/2 or 3 once all its fields are there. `ended` says that no body follows. Cookie lines
+    /// Validates an HTTP/2 or 3 head once it has all its fields. `ended` means that no body follows. Cookie lines
     /// are joined, and Host is set.
     ///
     /// # Errors
-    /// What is wrong with it; the stream is to be answered or reset, the connection lives.
+    /// If the head is invalid. The stream must get an error response or be reset; the connection is unaffected.
     pub fn finish_multiplexed(&mut self, limits: HeadLimits, ended: bool) -> Result<(), HeadError> {
         if self.fields.len() > limits.fields {
             return Err(HeadError::TooManyFields);
@@ -161,11 +161,11 @@ impl RequestHead {
             return Err(HeadError::MissingHost);
         }
         self.authority_agrees(host)?;
-        settle_authority(self, host)?;
+        resolve_authority(self, host)?;
         self.fields.join_cookies();
         self.framing = match self.upgrade {
             None => framing::multiplexed(&self.fields, ended)?,
-            // What follows the head is the other protocol's.
+            // What follows the head belongs to the upgraded protocol.
             Some(_) if ended || self.fields.has(Known::ContentLength) => {
                 return Err(HeadError::ContentLength);
             }
@@ -187,11 +187,12 @@ impl RequestHead {
 
 /// Checks a field of HTTP/2 or 3, of a head or of trailers.
 ///
-/// RFC 9113 §8.2.1: names are lower-case tokens; values have no control characters, and no white space at either
-/// end, which HTTP/1 backends do not see, so that they would read another value than rules match.
+/// RFC 9113 §8.2.1: names are lower-case tokens. Values have no control characters and no leading or trailing white
+/// space, which HTTP/1 backends would trim, so that they would see a different value from the one that rules
+/// matched.
 ///
 /// # Errors
-/// What is wrong with it.
+/// If the name or value is invalid.
 pub fn check_multiplexed_field(name: &[u8], value: &[u8]) -> Result<(), HeadError> {
     if name.first() == Some(&b':') {
         return Err(HeadError::PseudoField);

@@ -1,7 +1,7 @@
 //! Writing heads of HTTP/1.1 by appending to a buffer.
 //!
-//! Whatever the fields hold, the fields that frame the message and those of the connection are written from
-//! [`Framing`] and [`ConnectionField`], so that what is sent is framed unambiguously (RFC 9112 §6, §9).
+//! Framing and connection fields are always written from [`Framing`] and [`ConnectionField`], regardless of the
+//! head's own fields, so that the output is framed unambiguously (RFC 9112 §6, §9).
 
 use crate::fields::{Fields, Span};
 use crate::framing::Framing;
@@ -10,10 +10,10 @@ use crate::known::{Known, KnownSet};
 use crate::status::reason_phrase;
 use crate::target::TargetForm;
 
-/// What the Connection field says.
+/// The value of the Connection field to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum ConnectionField {
-    /// Nothing: HTTP/1.1 connections persist.
+    /// No field. HTTP/1.1 connections persist by default.
     #[default]
     Absent,
     /// `keep-alive`, which an HTTP/1.0 client has asked for.
@@ -25,7 +25,7 @@ pub enum ConnectionField {
 }
 
 impl ConnectionField {
-    /// What tells a client of `version` whether the connection persists (RFC 9112 §9.3).
+    /// The value that tells a client of `version` whether the connection persists (RFC 9112 §9.3).
     #[must_use]
     pub fn persistence(version: Version, keep_alive: bool) -> Self {
         match (keep_alive, version) {
@@ -36,13 +36,14 @@ impl ConnectionField {
     }
 }
 
-/// Written by the writer alone.
+/// Fields that the writer generates and never copies.
 const REPLACED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.set());
 
 /// Appends a request head in origin form (or asterisk or authority form, as received).
 ///
-/// `more` is whole field lines, each with its CRLF, that are written last. Without Host an empty one is sent
-/// (RFC 9112 §3.2). A client's `TE: trailers` is said anew, since trailers are passed on (RFC 9110 §10.1.4).
+/// `more` holds complete field lines, each with its CRLF, that are written last. If there is no Host, an empty one
+/// is sent (RFC 9112 §3.2). A client's `TE: trailers` is repeated, because trailers are forwarded (RFC 9110
+/// §10.1.4).
 pub fn write_request(
     out: &mut Vec<u8>,
     head: &RequestHead,
@@ -55,7 +56,7 @@ pub fn write_request(
     out.push(b' ');
     match head.form() {
         TargetForm::Authority => out.extend_from_slice(head.authority().unwrap_or_default()),
-        TargetForm::Absolute if head.asks_for_server_options() => out.push(b'*'),
+        TargetForm::Absolute if head.is_server_wide_options() => out.push(b'*'),
         _ => out.extend_from_slice(head.path()),
     }
     if let Some(query) = head.query() {
@@ -77,8 +78,8 @@ pub fn write_request(
 
 /// Appends a response head.
 ///
-/// With [`Framing::None`] a Content-Length among the fields is kept where it speaks of another response (to HEAD,
-/// and in 304; RFC 9110 §8.6), and dropped from 1xx and 204. `more` is whole field lines, each with its CRLF.
+/// With [`Framing::None`], an existing Content-Length is kept if it describes another response (for HEAD and in
+/// 304; RFC 9110 §8.6), and dropped from 1xx and 204. `more` holds complete field lines, each with its CRLF.
 pub fn write_response(
     out: &mut Vec<u8>,
     head: &ResponseHead,
@@ -96,12 +97,12 @@ pub fn write_response(
     out.extend_from_slice(b"\r\n");
 }
 
-/// Appends the interim response that has a client send its body (RFC 9110 §15.2.1).
+/// Appends a 100 (Continue) response (RFC 9110 §15.2.1).
 pub fn write_continue(out: &mut Vec<u8>) {
     out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
 }
 
-/// Makes room for a head with what is written beside its fields, so that most heads allocate at most once.
+/// Reserves space for the whole head, so that most heads allocate at most once.
 fn reserve(out: &mut Vec<u8>, fields: &Fields, more: &[u8]) {
     out.reserve(fields.text.len() + more.len() + 128);
 }
@@ -116,7 +117,7 @@ fn write_status_line(out: &mut Vec<u8>, status: u16, reason: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Appends the field lines but those of `skipped`. Lines that follow each other in the text are copied as one.
+/// Appends all field lines except `skipped`. Lines that are adjacent in the text are copied together.
 fn write_fields(out: &mut Vec<u8>, fields: &Fields, skipped: KnownSet) {
     let mut run = Span::default();
     for entry in &fields.entries {
@@ -160,7 +161,7 @@ fn write_decimal(out: &mut Vec<u8>, number: u64) {
     out.extend_from_slice(digits.get(start..).unwrap_or_default());
 }
 
-/// RFC 9110 §7.6.1: each field of the connection is named in Connection.
+/// RFC 9110 §7.6.1: Connection must list each hop-by-hop field.
 fn write_connection(out: &mut Vec<u8>, field: ConnectionField, te: bool, upgrade: Option<&[u8]>) {
     let line: &[u8] = match (field, te) {
         (ConnectionField::Absent, false) => b"",

@@ -1,27 +1,27 @@
-//! Hosts as requests name them.
+//! Parses and normalises the host of a request.
 
 use std::borrow::Cow;
 
 /// The host and port that a request is for, from its Host header, `:authority` or absolute target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority<'a> {
-    /// The host in the form that tables compare: lower case, without a trailing dot; IPv6 literals keep their
-    /// brackets. Empty when the request names none. Borrowed when it was so already.
+    /// The canonical host: lower case, without a trailing dot. IPv6 literals keep their brackets. Empty if the
+    /// request has none. Borrowed if it was already canonical.
     pub host: Cow<'a, str>,
     /// The port, if the request names one. It plays no part in matching.
     pub port: Option<u16>,
 }
 
-/// Why a text is not a host with an optional port (RFC 9110 §4.2, RFC 3986 §3.2.2). The answer is 400.
+/// Why a string is not a host with an optional port (RFC 9110 §4.2, RFC 3986 §3.2.2). The response is 400.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthorityError {
-    /// A byte that no host has; `@` too, for user information is refused (RFC 9110 §4.2.4).
+    /// A byte that is not allowed in a host. That includes `@`, because userinfo is rejected (RFC 9110 §4.2.4).
     #[error("the host contains a byte that is not allowed")]
     Byte,
-    /// The port is no number from 0 to 65535.
+    /// The port is not a number from 0 to 65535.
     #[error("the port is not a number from 0 to 65535")]
     Port,
-    /// A bracketed host that is no IPv6 address.
+    /// A bracketed host that is not an IPv6 address.
     #[error("the bracketed host is not an IPv6 address")]
     Literal,
 }
@@ -71,23 +71,23 @@ fn lower_case(host: &str) -> Cow<'_, str> {
     }
 }
 
-/// Of a byte that is compared in lower case.
+/// The class of upper-case letters.
 const UPPER: u8 = 1;
-/// Of a byte that no host has.
-const FOREIGN: u8 = 2;
+/// The class of bytes that are not allowed in a host.
+const INVALID: u8 = 2;
 
-/// What a byte does to a host: nothing if it is one of reg-name (RFC 3986 §3.2.2).
+/// The class of a byte: 0 for a reg-name character (RFC 3986 §3.2.2) that is already canonical.
 fn class_of(byte: u8) -> u8 {
     match byte {
         b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b'%' => 0,
         b'!' | b'$' | b'&' | b'\'' | b'(' | b')' | b'*' | b'+' | b',' | b';' | b'=' => 0,
         b'A'..=b'Z' => UPPER,
-        _ => FOREIGN,
+        _ => INVALID,
     }
 }
 
-/// Whether a host in canonical form is an IP address: no hostname of a listener or route takes one, for
-/// hostnames are DNS names (Gateway API, `Hostname`: "IPs are not allowed").
+/// Whether a canonical host is an IP address. No listener or route hostname matches one, because hostnames are DNS
+/// names (Gateway API, `Hostname`: "IPs are not allowed").
 pub(crate) fn is_ip_literal(host: &str) -> bool {
     host.ends_with(']') || host.parse::<std::net::Ipv4Addr>().is_ok()
 }
@@ -102,7 +102,7 @@ mod tests {
 
     /// Host matching ignores case, port and a trailing dot.
     #[test]
-    fn case_port_and_trailing_dot_go() {
+    fn ignores_case_port_and_trailing_dot() {
         assert_eq!(parse("A.Example.COM.:8082"), Ok(("a.example.com".into(), Some(8082))));
         assert_eq!(parse("a.com:"), Ok(("a.com".into(), None)));
         assert_eq!(parse("1.2.3.4:80"), Ok(("1.2.3.4".into(), Some(80))));
@@ -120,13 +120,13 @@ mod tests {
 
     /// RFC 3986 §3.2.2: `reg-name` is unreserved characters, escapes and these sub-delims.
     #[test]
-    fn every_character_of_a_reg_name_is_taken() {
+    fn accepts_every_reg_name_character() {
         let host = "az09-._~%41!$&'()*+,;=";
         assert_eq!(parse(host), Ok((host.into(), None)));
     }
 
     #[test]
-    fn what_is_no_host_is_refused() {
+    fn rejects_invalid_hosts() {
         assert_eq!(parse("a b"), Err(AuthorityError::Byte));
         assert_eq!(parse("user@a.com"), Err(AuthorityError::Byte));
         assert_eq!(parse("a/b"), Err(AuthorityError::Byte));

@@ -1,4 +1,4 @@
-//! Matches of one path, by the values of headers that they ask for: a route for each tenant, say.
+//! Indexes the matches of one path by exact header value, for cases such as one route per tenant.
 
 use std::sync::Arc;
 
@@ -6,38 +6,39 @@ use portcullis_model::{HeaderName, Match, Route, ValueMatch};
 
 use crate::candidate::Candidate;
 use crate::predicates::with_header;
-use crate::ranked::{self, Buckets, Ranked, TRIED_IN_TURN};
+use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
-/// Each match is in one place.
+/// Each match is stored in exactly one list.
 pub(crate) struct ByHeader<T> {
-    /// The first few, and those that ask for no exact value.
-    in_turn: Vec<Candidate<T>>,
-    /// The others, under the one of their values that the fewest had when they came.
+    /// The first few matches, and those without an exact header value. They are scanned linearly.
+    linear: Vec<Candidate<T>>,
+    /// The others, each under the header value that had the fewest matches when it was inserted.
     headers: Vec<(HeaderName, Buckets<Candidate<T>>)>,
 }
 
 impl<T> Clone for ByHeader<T> {
     fn clone(&self) -> Self {
-        ByHeader { in_turn: self.in_turn.clone(), headers: self.headers.clone() }
+        ByHeader { linear: self.linear.clone(), headers: self.headers.clone() }
     }
 }
 
 impl<T> ByHeader<T> {
     pub(crate) fn of(one: Candidate<T>, other: Candidate<T>) -> Self {
-        let mut in_turn = vec![one];
-        ranked::insert(&mut in_turn, other);
-        ByHeader { in_turn, headers: Vec::new() }
+        let mut linear = vec![one];
+        ranked::insert(&mut linear, other);
+        ByHeader { linear, headers: Vec::new() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.in_turn.is_empty() && self.headers.is_empty()
+        self.linear.is_empty() && self.headers.is_empty()
     }
 
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
-        let first = |best, list| ranked::first(best, list, |one: &Candidate<T>| one.takes(request));
-        self.headers.iter().fold(first(None, &self.in_turn), |best, (name, values)| {
-            if request.promises(name.as_str()) {
+        let first =
+            |best, list| ranked::first(best, list, |one: &Candidate<T>| one.matches_predicates(request));
+        self.headers.iter().fold(first(None, &self.linear), |best, (name, values)| {
+            if request.announces(name.as_str()) {
                 return values.lists().fold(best, first); // its value is not known yet
             }
             first(best, with_header(request.headers, name, |value| values.get(value)).unwrap_or_default())
@@ -45,10 +46,10 @@ impl<T> ByHeader<T> {
     }
 
     pub(crate) fn insert(&mut self, candidate: Candidate<T>) {
-        let matched = candidate.matched().filter(|_| self.in_turn.len() >= TRIED_IN_TURN);
+        let matched = candidate.matched().filter(|_| self.linear.len() >= MAX_LINEAR_SCAN);
         let rarest = matched
             .and_then(|matched| exact_values(matched).min_by_key(|(name, value)| self.count(name, value)));
-        let Some((name, value)) = rarest else { return ranked::insert(&mut self.in_turn, candidate) };
+        let Some((name, value)) = rarest else { return ranked::insert(&mut self.linear, candidate) };
         if self.values_mut(name).is_none() {
             self.headers.push((name.clone(), Buckets::default()));
         }
@@ -59,7 +60,7 @@ impl<T> ByHeader<T> {
 
     /// Removes a match of a route.
     pub(crate) fn remove(&mut self, matched: &Match, route: &Arc<Route>) {
-        self.in_turn.retain(|one| !one.is_of(route));
+        self.linear.retain(|one| !one.belongs_to(route));
         for (name, value) in exact_values(matched) {
             if let Some(values) = self.values_mut(name) {
                 values.remove(value, route);
@@ -70,7 +71,7 @@ impl<T> ByHeader<T> {
 
     /// All matches, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
-        self.headers.iter().flat_map(|(_, values)| values.lists().flatten()).chain(&self.in_turn)
+        self.headers.iter().flat_map(|(_, values)| values.lists().flatten()).chain(&self.linear)
     }
 
     fn count(&self, name: &HeaderName, value: &[u8]) -> usize {

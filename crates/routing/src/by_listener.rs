@@ -1,4 +1,4 @@
-//! What is kept for each listener of a port, of which there may be thousands.
+//! A map keyed by listener. A port may have thousands.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use portcullis_model::ListenerId;
 use crate::keyed::Keyed;
 use crate::sharded::Shards;
 
-/// Values by listener, found by one hash. A copy costs nothing, and shares what is not changed in it.
+/// Values by listener, found with one hash. Cloning is cheap, and clones share their unchanged parts.
 pub struct ByListener<V>(Shards<Arc<(ListenerId, V)>>);
 
 impl<V> Keyed for Arc<(ListenerId, V)> {
@@ -31,7 +31,7 @@ impl<V> ByListener<V> {
         if self.is_empty() { None } else { self.0.get(id).map(|entry| &entry.1) }
     }
 
-    /// Gives a listener a value, or none.
+    /// Sets or removes a listener's value.
     pub fn set(&mut self, id: &ListenerId, value: Option<V>) {
         match value.map(|value| Arc::new((id.clone(), value))) {
             Some(entry) => match self.0.get_mut(id) {

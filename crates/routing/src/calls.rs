@@ -18,11 +18,11 @@ pub(crate) struct CallTable<T> {
     hostname: HostPattern,
     /// By `/service/method`.
     calls: KeyedMap<Leaf<T>>,
-    /// Of any method.
+    /// By service, for any method.
     services: KeyedMap<Leaf<T>>,
-    /// Of any service.
+    /// By method, for any service.
     methods: KeyedMap<Leaf<T>>,
-    /// Regular expressions, and what takes every call, in the order of precedence.
+    /// Regular expressions and match-all matches, in order of precedence.
     others: Vec<Candidate<T>>,
 }
 
@@ -38,29 +38,29 @@ impl<T> Clone for CallTable<T> {
     }
 }
 
-/// Where a match is found.
-enum Place<'m> {
+/// The index that holds a match.
+enum Index<'m> {
     Call(String),
     Service(&'m str),
     Method(&'m str),
     Other,
 }
 
-impl Place<'_> {
-    fn of(call: &CallMatch) -> Place<'_> {
+impl Index<'_> {
+    fn of(call: &CallMatch) -> Index<'_> {
         match (&call.service, &call.method) {
             (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
-                Place::Call(format!("/{service}/{method}"))
+                Index::Call(format!("/{service}/{method}"))
             }
-            (Some(ValueMatch::Exact(service)), None) => Place::Service(service),
-            (None, Some(ValueMatch::Exact(method))) => Place::Method(method),
-            _ => Place::Other,
+            (Some(ValueMatch::Exact(service)), None) => Index::Service(service),
+            (None, Some(ValueMatch::Exact(method))) => Index::Method(method),
+            _ => Index::Other,
         }
     }
 }
 
 impl<T> CallTable<T> {
-    /// The first match among those that ask for exact names, by three probes.
+    /// The best match among those with exact names, found with three probes.
     fn find_exact<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -75,7 +75,7 @@ impl<T> CallTable<T> {
 impl<T> Table for CallTable<T> {
     type Compiled = T;
 
-    /// Its matches know their order themselves.
+    /// The order is not needed here, because each candidate carries it.
     fn new(hostname: HostPattern, _: RouteOrder) -> CallTable<T> {
         CallTable {
             hostname,
@@ -96,7 +96,8 @@ impl<T> Table for CallTable<T> {
     }
 
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
-        let fits = |other: &Candidate<T>| other.names_call(request.path) && other.takes(request);
+        let fits =
+            |other: &Candidate<T>| other.matches_call(request.path) && other.matches_predicates(request);
         ranked::first(self.find_exact(request), &self.others, fits)
     }
 
@@ -108,11 +109,11 @@ impl<T> Table for CallTable<T> {
                 shape: Shape::of(matched, &PathKey::Call(call)),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
-            match Place::of(call) {
-                Place::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
-                Place::Service(service) => insert_leaf(&mut self.services, service, candidate),
-                Place::Method(method) => insert_leaf(&mut self.methods, method, candidate),
-                Place::Other => ranked::insert(&mut self.others, candidate),
+            match Index::of(call) {
+                Index::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
+                Index::Service(service) => insert_leaf(&mut self.services, service, candidate),
+                Index::Method(method) => insert_leaf(&mut self.methods, method, candidate),
+                Index::Other => ranked::insert(&mut self.others, candidate),
             }
         }
     }
@@ -120,14 +121,14 @@ impl<T> Table for CallTable<T> {
     fn remove(&mut self, route: &Arc<Route>) {
         for matched in route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches) {
             let PathMatch::Call(call) = &matched.path else { continue };
-            match Place::of(call) {
-                Place::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
-                Place::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
-                Place::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),
-                Place::Other => continue,
+            match Index::of(call) {
+                Index::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
+                Index::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
+                Index::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),
+                Index::Other => continue,
             };
         }
-        self.others.retain(|candidate| !candidate.is_of(route));
+        self.others.retain(|candidate| !candidate.belongs_to(route));
     }
 
     fn candidates<'t>(&'t self) -> impl Iterator<Item = &'t Candidate<T>>

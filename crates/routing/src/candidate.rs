@@ -9,13 +9,13 @@ use crate::predicates::unmet;
 use crate::ranked::Ranked;
 use crate::{HeaderSource, Mismatch, Request};
 
-/// A rule as one listener has it, with what the engine compiled it to.
+/// A rule on one listener, with the engine's compiled form of it.
 #[derive(Debug)]
 pub struct Entry<T> {
     pub(crate) route: Arc<Route>,
     pub(crate) rule: Arc<Rule>,
     pub(crate) compiled: T,
-    /// How the listener tries rules.
+    /// The listener's rule order.
     pub(crate) order: RouteOrder,
 }
 
@@ -26,7 +26,7 @@ impl<T> Entry<T> {
         &self.rule
     }
 
-    /// The route that the rule is of.
+    /// The route that the rule belongs to.
     #[must_use]
     pub fn route(&self) -> &Arc<Route> {
         &self.route
@@ -54,18 +54,19 @@ impl<T> Clone for Candidate<T> {
 }
 
 impl<T> Candidate<T> {
-    /// The match. It is there: candidates are made from a rule's matches.
+    /// The match. Always `Some`, because candidates are built from a rule's matches.
     pub(crate) fn matched(&self) -> Option<&Match> {
         self.entry.rule.matches.get(self.match_index as usize)
     }
 
-    /// Whether everything but the path fits; most matches ask for nothing else, and are not even looked at.
-    pub(crate) fn takes<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
-        self.shape.is_bare() || self.unmet(request).is_none()
+    /// Whether all predicates other than the path match. Most matches have none, which the shape shows without
+    /// reading the match.
+    pub(crate) fn matches_predicates<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
+        self.shape.is_path_only() || self.unmet(request).is_none()
     }
 
-    /// Whether a path names such a gRPC call.
-    pub(crate) fn names_call(&self, path: &str) -> bool {
+    /// Whether a path matches this candidate's gRPC service and method.
+    pub(crate) fn matches_call(&self, path: &str) -> bool {
         self.matched().is_some_and(|matched| match &matched.path {
             PathMatch::Call(call) => call.takes(path),
             _ => false,
@@ -88,7 +89,7 @@ impl<T> Ranked for Candidate<T> {
         }
     }
 
-    fn is_of(&self, route: &Arc<Route>) -> bool {
+    fn belongs_to(&self, route: &Arc<Route>) -> bool {
         Arc::ptr_eq(&self.entry.route, route)
     }
 }

@@ -1,8 +1,8 @@
-//! How deep the keys of a table are, so that a lookup tries no depth that none has.
+//! Tracks the depths of a table's keys, so that a lookup skips depths without keys.
 
 use smallvec::SmallVec;
 
-/// The number of keys of each depth: elements of a path, labels of a host.
+/// The number of keys at each depth, in path segments or host labels.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Depths(SmallVec<[u32; 4]>);
 
@@ -39,7 +39,7 @@ impl Depths {
 mod tests {
     use super::*;
 
-    /// A depth that no key has any more is not tried again.
+    /// A depth without keys is no longer probed.
     #[test]
     fn depths_are_known_while_some_key_has_them() {
         let mut depths = Depths::default();

@@ -1,4 +1,4 @@
-//! A map from host patterns to what they lead to.
+//! A map keyed by host pattern.
 
 use portcullis_model::{HostPattern, Hostname};
 
@@ -11,7 +11,7 @@ use crate::keyed::{Keyed, KeyedMap};
 pub(crate) struct HostMap<V> {
     exact: KeyedMap<Named<V>>,
     suffixes: KeyedMap<Named<V>>,
-    /// Of the suffixes, in labels.
+    /// The depths of the suffixes, in labels.
     labels: Depths,
     any: Option<V>,
 }
@@ -58,8 +58,8 @@ impl<V: Clone> Clone for HostMap<V> {
 }
 
 impl<V: Clone> HostMap<V> {
-    /// The values whose pattern matches a canonical host, the most specific first: exact, then wildcards from
-    /// the longest, then any. An IP address is matched by any alone.
+    /// The values whose pattern matches a canonical host, the most specific first: exact, then wildcards from the
+    /// longest, then any host. An IP address matches only the last.
     pub(crate) fn matching<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t V> + use<'t, 'h, V> {
         let name = (!is_ip_literal(host)).then_some(host);
         let exact = name.and_then(|name| self.exact.get(name));
@@ -68,7 +68,8 @@ impl<V: Clone> HostMap<V> {
         exact.into_iter().chain(suffixes).map(|named| &named.value).chain(&self.any)
     }
 
-    /// The first thing that is found in the values of [`HostMap::matching`]. Requests go this way, which costs less.
+    /// The first result of `find` over the values of [`HostMap::matching`]. This is the faster form, for the
+    /// request path.
     #[inline]
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t V) -> Option<F>) -> Option<F> {
         let has_names = !self.exact.is_empty() || !self.suffixes.is_empty();
@@ -178,9 +179,9 @@ mod tests {
         assert_eq!(found(&map, ""), [""]);
     }
 
-    /// Hostnames are no addresses, even where a listener's looks like one.
+    /// A hostname never matches an IP address, even if it looks like one.
     #[test]
-    fn addresses_are_matched_by_any_alone() {
+    fn addresses_match_only_the_any_pattern() {
         let map = map(&["", "1.2.3.4", "*.3.4"]);
         assert_eq!(found(&map, "1.2.3.4"), [""]);
         assert_eq!(found(&map, "[::1]"), [""]);

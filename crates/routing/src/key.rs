@@ -1,4 +1,4 @@
-//! The bytes of a host or a path, as tables hold them.
+//! A host or path as a table key.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::Arc;
 /// What fits into 32 bytes beside the length and the tag.
 const SHORT: usize = 30;
 
-/// A key's bytes. Short ones lie beside their value, so that comparing them costs no further access to memory. A copy
-/// never allocates: a change copies the keys of a whole shard.
+/// A key's bytes. Short keys are stored inline, so comparing them needs no extra memory access. Cloning never
+/// allocates, which matters because an update clones the keys of a whole shard.
 #[derive(Clone)]
 pub(crate) enum Key {
     Short(u8, [u8; SHORT]),

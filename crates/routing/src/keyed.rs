@@ -1,4 +1,4 @@
-//! Maps of values that hold their own keys, whose successors cost what changed.
+//! Persistent maps of values that contain their own keys. An updated copy costs only what changed.
 
 use std::hash::Hash;
 
@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::sharded::Shards;
 
-/// Values up to which looking at each is faster than hashing.
+/// The size up to which a linear scan is faster than hashing.
 const FEW: usize = 8;
 
 /// A value that holds its own key.
@@ -61,7 +61,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
         }
     }
 
-    /// The value of a key, made if there is none yet, to be changed.
+    /// The value of a key, inserted first if it is missing.
     pub(crate) fn get_or_insert_with(
         &mut self,
         key: &(impl AsRef<[u8]> + ?Sized),
@@ -92,7 +92,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
             KeyedMap::Few(values) => values.retain(|value| value.key() != key),
             KeyedMap::Many(shards) => {
                 shards.remove(key);
-                // Half of the bound, so that a value that comes and goes does not turn the map each time.
+                // Half of the threshold, so that adding and removing one value does not convert the map each time.
                 if shards.len() <= FEW / 2 {
                     *self = KeyedMap::Few(shards.iter().cloned().collect());
                 }
@@ -122,7 +122,8 @@ mod tests {
         }
     }
 
-    /// Growing and shrinking over every form of the map loses and keeps nothing, and a copy is unmoved.
+    /// Growing and shrinking through every representation neither loses nor retains values, and leaves a clone
+    /// unchanged.
     #[test]
     fn every_key_is_found_until_it_is_removed() {
         let mut map = KeyedMap::default();

@@ -1,4 +1,4 @@
-//! The routes of a listener below HTTP.
+//! The routes of a TLS, TCP or UDP listener.
 
 use std::sync::Arc;
 
@@ -6,10 +6,9 @@ use portcullis_model::L4Route;
 
 use crate::hosts::HostMap;
 
-/// The routes of a listener that takes connections or datagrams, by server name. `T` is what the engine compiles a
-/// route to.
+/// The routes of an L4 listener, by SNI. `T` is the engine's compiled form of a route.
 ///
-/// Where there are no server names, every route is for any host, and the oldest serves.
+/// On TCP and UDP listeners every route matches any host, so the oldest wins.
 pub struct L4Table<T> {
     routes: Vec<Arc<L4Entry<T>>>,
     hosts: HostMap<Arc<L4Entry<T>>>,
@@ -24,8 +23,8 @@ pub struct L4Entry<T> {
 }
 
 impl<T> L4Table<T> {
-    /// The table of a listener's routes. What did not change (the same allocations) is shared with the table before,
-    /// and not compiled again.
+    /// Builds the table of a listener's routes. Routes that are pointer-equal to those in `before` are shared and
+    /// not compiled again.
     #[must_use]
     pub fn build(
         routes: &[Arc<L4Route>],
@@ -46,14 +45,14 @@ impl<T> L4Table<T> {
         let mut hosts = HostMap::default();
         for entry in &entries {
             for hostname in &entry.route.hostnames {
-                hosts.get_or_insert_with(hostname, || Arc::clone(entry)); // the oldest is first, and stays
+                hosts.get_or_insert_with(hostname, || Arc::clone(entry)); // the oldest is inserted first and wins
             }
         }
         L4Table { routes: entries, hosts }
     }
 
-    /// The route that takes a connection, by its server name in canonical form: the one with the most specific
-    /// hostname, of several the oldest. A connection without a server name is taken by routes for any host alone.
+    /// The route for a connection's canonical SNI: the one with the most specific hostname, then the oldest. A
+    /// connection without SNI matches only routes without hostnames.
     #[must_use]
     pub fn lookup(&self, server_name: Option<&str>) -> Option<&Arc<L4Entry<T>>> {
         self.hosts.matching(server_name.unwrap_or_default()).next()
@@ -80,14 +79,14 @@ mod tests {
         })
     }
 
-    fn taker(routes: &[Arc<L4Route>], server_name: Option<&str>) -> Option<String> {
+    fn selected(routes: &[Arc<L4Route>], server_name: Option<&str>) -> Option<String> {
         let table = L4Table::build(routes, None, |_| ());
         table.lookup(server_name).map(|entry| entry.route.origin.name.to_string())
     }
 
     /// The route's own hostname decides, then age, then the name.
     #[test]
-    fn the_most_specific_hostname_takes_a_connection_and_of_equals_the_oldest() {
+    fn the_most_specific_hostname_wins_then_the_oldest_route() {
         let routes = [
             route("young", 2, &["a.test"]),
             route("old", 1, &["a.test", "*.wide.test"]),
@@ -101,16 +100,16 @@ mod tests {
             ("any.test", Some("b")),
             ("wide.test", None),
         ] {
-            assert_eq!(taker(&routes, Some(name)).as_deref(), expected, "{name}");
+            assert_eq!(selected(&routes, Some(name)).as_deref(), expected, "{name}");
         }
-        assert_eq!(taker(&routes, None), None);
+        assert_eq!(selected(&routes, None), None);
     }
 
-    /// Without server names the oldest serves alone.
+    /// Without SNI only the oldest route is used.
     #[test]
-    fn the_oldest_takes_what_names_no_server() {
+    fn the_oldest_route_wins_without_sni() {
         let routes = [route("young", 2, &[""]), route("old", 1, &[""])];
-        assert_eq!(taker(&routes, None).as_deref(), Some("old"));
+        assert_eq!(selected(&routes, None).as_deref(), Some("old"));
     }
 
     #[test]

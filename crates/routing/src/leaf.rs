@@ -1,4 +1,4 @@
-//! The matches that ask for one thing.
+//! The matches that share one key.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use crate::keyed::{Keyed, KeyedMap};
 use crate::ranked::Ranked;
 use crate::{HeaderSource, Request};
 
-/// The matches that ask for one path, or one name.
+/// The matches for one path, gRPC service or gRPC method.
 pub(crate) struct Leaf<T> {
     path: Key,
     candidates: Candidates<T>,
 }
 
 enum Candidates<T> {
-    /// As nearly always. It lies beside its key.
+    /// The common case, stored inline with the key.
     One(Candidate<T>),
     Several(Arc<ByHeader<T>>),
 }
@@ -42,10 +42,10 @@ impl<T> Clone for Leaf<T> {
 }
 
 impl<T> Leaf<T> {
-    /// The first match that takes a request.
+    /// The highest-precedence match for a request.
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
         match &self.candidates {
-            Candidates::One(only) => only.takes(request).then_some(only),
+            Candidates::One(only) => only.matches_predicates(request).then_some(only),
             Candidates::Several(several) => several.find(request),
         }
     }
@@ -73,7 +73,7 @@ pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate:
     }
 }
 
-/// Removes a match of a route from those of a key. Answers whether that was the last.
+/// Removes a route's match from a key. Returns whether the key has no matches left.
 pub(crate) fn remove_from_leaf<T>(
     map: &mut KeyedMap<Leaf<T>>,
     path: &str,
@@ -82,7 +82,7 @@ pub(crate) fn remove_from_leaf<T>(
 ) -> bool {
     let Some(leaf) = map.get_mut(path) else { return false };
     let empty = match &mut leaf.candidates {
-        Candidates::One(only) => only.is_of(route),
+        Candidates::One(only) => only.belongs_to(route),
         Candidates::Several(several) => {
             Arc::make_mut(several).remove(matched, route);
             several.is_empty()

@@ -1,13 +1,13 @@
 //! Routing: from the model's hosts and rules to tables that find a request's rule.
 //!
-//! Pure: no I/O, no clock, no async. A table is immutable and shared; [`PortTable::update`] makes its successor
-//! at a cost that grows with what changed, and equal to [`PortTable::build`] (checked by
-//! `tests/it/incremental.rs`). The lookup of a usual request allocates nothing, clones nothing, and answers what an obviously right
-//! oracle answers (checked by `tests/it/lookup_agrees.rs`).
+//! Pure: no I/O, no clock, no async. A table is immutable and shared. [`PortTable::update`] builds the next version
+//! at a cost proportional to what changed, with the same result as [`PortTable::build`] (checked by
+//! `tests/it/incremental.rs`). A typical lookup neither allocates nor clones, and agrees with a naive reference
+//! implementation (checked by `tests/it/lookup_agrees.rs`).
 //!
-//! Read in this order: [`Authority`] and [`canonical_path`] (what a request asks for), [`PortTable`] (which
-//! listener takes it), [`ListenerTable`] (which rule), [`Traced`] (and why not the others), [`L4Table`] (below HTTP), [`shadowed`] (which
-//! rules no request can reach).
+//! Read in this order: [`Authority`] and [`canonical_path`] (normalising a request), [`PortTable`] (choosing the
+//! listener), [`ListenerTable`] (choosing the rule), [`Traced`] (why the other rules lost), [`L4Table`] (TLS, TCP
+//! and UDP), [`shadowed`] (unreachable matches).
 #![forbid(unsafe_code)]
 
 mod ambiguous;
@@ -17,6 +17,7 @@ mod by_listener;
 mod calls;
 mod candidate;
 mod depths;
+mod host_listeners;
 mod hosts;
 mod key;
 mod keyed;
@@ -37,7 +38,6 @@ mod request;
 mod shadow;
 mod sharded;
 mod table;
-mod takers;
 mod trace;
 
 pub use ambiguous::AmbiguousPath;

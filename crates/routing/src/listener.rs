@@ -7,23 +7,24 @@ use portcullis_model::{Difference, HostPattern, Listener, Route, Rule};
 use crate::calls::CallTable;
 use crate::candidate::{Candidate, Entry};
 use crate::paths::PathTable;
-use crate::table::{Hosted, Table};
+use crate::table::{Table, TablesByHost};
 use crate::{HeaderSource, Request, Scheme};
 
-/// Makes of a rule, as a listener has it, what an engine needs to serve it. It may depend on the listener's
-/// identity, port, protocol and settings for backend TLS, and on route and rule: while these stay, its result is kept.
+/// Compiles a rule on a listener to the form that an engine serves. The result may depend on the listener's
+/// identity, port, protocol, filter order and backend TLS settings, and on the route and rule. It is reused while
+/// these are unchanged.
 pub(crate) type Compile<'c, T> = &'c dyn Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T;
 
 /// The rules of one listener, by hostname and path. `T` is what the engine compiles a rule to.
 pub struct ListenerTable<T> {
     listener: Arc<Listener>,
-    hosts: Hosted<PathTable<T>>,
-    calls: Hosted<CallTable<T>>,
+    hosts: TablesByHost<PathTable<T>>,
+    calls: TablesByHost<CallTable<T>>,
     /// How many routes have a protected rule.
     protected_routes: usize,
 }
 
-/// The rule that takes a request.
+/// The rule that matches a request.
 #[derive(Debug)]
 pub struct Matched<'t, T> {
     hostname: &'t HostPattern,
@@ -39,26 +40,26 @@ impl<T> Clone for Matched<'_, T> {
 impl<T> Copy for Matched<'_, T> {}
 
 impl<'t, T> Matched<'t, T> {
-    /// The rule with its route, shared: clone it to keep it longer than the table.
+    /// The rule with its route. Clone it to keep it beyond the table's lifetime.
     #[must_use]
     pub fn entry(&self) -> &'t Arc<Entry<T>> {
         &self.candidate.entry
     }
 
-    /// Which of the rule's matches took the request, from 0.
+    /// The index of the match within the rule.
     #[must_use]
     pub fn match_index(&self) -> usize {
         self.candidate.match_index as usize
     }
 
-    /// The route's own hostname that took the request.
+    /// The route's hostname that matched.
     #[must_use]
     pub fn hostname(&self) -> &'t HostPattern {
         self.hostname
     }
 
-    /// How many bytes of the request's path a prefix match took, for rewrites; 0 is the root. None for exact
-    /// paths and regular expressions.
+    /// The length in bytes of the matched path prefix, for rewrites; 0 is the root. `None` for exact paths and
+    /// regular expressions.
     #[must_use]
     pub fn prefix_len(&self) -> Option<usize> {
         self.candidate.shape.prefix_len()
@@ -67,7 +68,7 @@ impl<'t, T> Matched<'t, T> {
 
 impl<T> ListenerTable<T> {
     pub(crate) fn build(listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
-        let (hosts, calls) = (Hosted::default(), Hosted::default());
+        let (hosts, calls) = (TablesByHost::default(), TablesByHost::default());
         let protected_routes = count_protected(listener.routes.iter().chain(&listener.grpc_routes));
         let mut table = ListenerTable { listener: Arc::clone(listener), hosts, calls, protected_routes };
         for route in &listener.routes {
@@ -79,7 +80,7 @@ impl<T> ListenerTable<T> {
         table
     }
 
-    /// The table of the same listener's next version; what is the same is shared.
+    /// The table for a new version of the same listener. Unchanged parts are shared.
     pub(crate) fn update(&self, listener: &Arc<Listener>, compile: Compile<'_, T>) -> ListenerTable<T> {
         let old = &self.listener;
         let scheme = |listener: &Listener| Scheme::of(&listener.protocol);
@@ -116,8 +117,8 @@ impl<T> ListenerTable<T> {
         &self.listener
     }
 
-    /// The rule that takes a request: the first by precedence under the most specific hostname of which some
-    /// rule takes it. A gRPC call looks for one among the GRPCRoutes first, then among the HTTPRoutes.
+    /// The rule for a request: the highest-precedence one under the most specific hostname that has any match. For
+    /// a gRPC call, GRPCRoutes are tried before HTTPRoutes.
     #[must_use]
     pub fn lookup<'t, H: HeaderSource + ?Sized>(
         &'t self,
@@ -129,20 +130,20 @@ impl<T> ListenerTable<T> {
     }
 
     /// The HTTPRoutes.
-    pub(crate) fn hosts(&self) -> &Hosted<PathTable<T>> {
+    pub(crate) fn hosts(&self) -> &TablesByHost<PathTable<T>> {
         &self.hosts
     }
 
     /// The GRPCRoutes.
-    pub(crate) fn calls(&self) -> &Hosted<CallTable<T>> {
+    pub(crate) fn calls(&self) -> &TablesByHost<CallTable<T>> {
         &self.calls
     }
 
-    /// The GRPCRoutes, if a request may be theirs.
+    /// The GRPCRoutes, if there are any and the request is a gRPC call.
     pub(crate) fn calls_for<H: HeaderSource + ?Sized>(
         &self,
         request: &Request<'_, H>,
-    ) -> Option<&Hosted<CallTable<T>>> {
+    ) -> Option<&TablesByHost<CallTable<T>>> {
         (!self.listener.grpc_routes.is_empty() && request.is_call()).then_some(&self.calls)
     }
 }
@@ -151,7 +152,7 @@ fn count_protected<'r>(routes: impl IntoIterator<Item = &'r Arc<Route>>) -> usiz
     routes.into_iter().filter(|route| route.rules.iter().any(|rule| rule.is_protected())).count()
 }
 
-/// The rules of a route, as a listener has them.
+/// Compiles the rules of a route for a listener.
 fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) -> Vec<Arc<Entry<T>>> {
     let compiled = |rule: &Arc<Rule>| {
         let compiled = compile(listener, route, rule);
@@ -161,9 +162,9 @@ fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) 
     route.rules.iter().map(compiled).collect()
 }
 
-/// The first match that takes a request, under the most specific hostname.
+/// The highest-precedence match for a request, under the most specific hostname.
 fn first<'t, P: Table, H: HeaderSource + ?Sized>(
-    tables: &'t Hosted<P>,
+    tables: &'t TablesByHost<P>,
     request: &Request<'_, H>,
 ) -> Option<Matched<'t, P::Compiled>> {
     tables.find(request.host, |table| {
@@ -186,9 +187,9 @@ mod tests {
         ListenerBuilder::new(origin("Gateway"), "web").port(port).routes(routes).build()
     }
 
-    /// Memory follows what is there: a hostname whose last route goes leaves nothing.
+    /// Removing a hostname's last route frees the hostname's table.
     #[test]
-    fn a_hostname_goes_with_its_last_route() {
+    fn a_hostname_is_removed_with_its_last_route() {
         let hostnames = ["a.com", "a.com", "*.b.com"].map(HostPattern::parse).to_vec();
         let route = Route { origin: origin("HTTPRoute"), age: Age::UNKNOWN, hostnames, rules: vec![] };
         let table = ListenerTable::build(&listener(80, vec![Arc::new(route)]), &|_, _, _| ());

@@ -1,4 +1,4 @@
-//! The order in which matches are tried, for engines that try one after the other.
+//! The order of matches, for engines that scan them linearly.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use portcullis_model::{Match, Route, RouteOrder, Rule};
 use crate::paths::PathKey;
 use crate::precedence::{Rank, Shape};
 
-/// A match with the rule and route that it is of.
+/// A match with its rule and route.
 #[derive(Clone, Copy, Debug)]
 pub struct Ordered<'r> {
     /// The route.
@@ -16,12 +16,12 @@ pub struct Ordered<'r> {
     pub rule: &'r Arc<Rule>,
     /// The match.
     pub matched: &'r Match,
-    /// The match's place in the rule, from 0.
+    /// The index of the match within the rule.
     pub match_index: usize,
 }
 
-/// The matches of routes that have a hostname in common, in a listener's order: the first that takes a request is the one
-/// that a lookup finds under that hostname.
+/// Sorts the matches of routes that share a hostname. The first one that matches a request is the one that a table
+/// lookup finds under that hostname.
 #[must_use]
 pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<Route>>) -> Vec<Ordered<'r>> {
     let matches = routes.into_iter().flat_map(|route| matches_of(order, route));

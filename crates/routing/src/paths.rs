@@ -20,11 +20,11 @@ use crate::{HeaderSource, Request, canonical_path};
 pub(crate) struct PathTable<T> {
     hostname: HostPattern,
     order: RouteOrder,
-    /// These two apart, for most hosts have none, and each cache line of one among thousands is a miss.
+    /// Boxed, because most hosts have neither, and with thousands of hosts every extra cache line is a miss.
     exact: Option<Box<KeyedMap<Leaf<T>>>>,
     patterns: Option<Arc<Patterns<T>>>,
     prefixes: KeyedMap<Leaf<T>>,
-    /// Of the prefixes, in path elements.
+    /// The depths of the prefixes, in path segments.
     depths: Depths,
 }
 
@@ -41,7 +41,7 @@ impl<T> Clone for PathTable<T> {
     }
 }
 
-/// A match's path as tables compare it.
+/// A match's path in canonical form.
 pub(crate) enum PathKey<'m> {
     Exact(Cow<'m, str>),
     Pattern(&'m Pattern),
@@ -52,7 +52,7 @@ pub(crate) enum PathKey<'m> {
 
 impl<'m> PathKey<'m> {
     pub(crate) fn of(path: &'m PathMatch) -> PathKey<'m> {
-        // What is no path (admission refuses it) is kept as it is, and no request has it.
+        // An invalid path, which admission rejects, is kept unchanged and matches no request.
         let canonical = |text: &'m str| canonical_path(text).unwrap_or(Cow::Borrowed(text));
         match path {
             PathMatch::Exact(text) => PathKey::Exact(canonical(text)),
@@ -82,7 +82,7 @@ impl<T> PathTable<T> {
         }
     }
 
-    /// The first match as written, of those that the parts of the table find.
+    /// The first match in written order among those that the three indexes find.
     fn find_as_written<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -116,7 +116,7 @@ impl<T> Table for PathTable<T> {
         self.exact.is_none() && self.patterns.is_none() && self.prefixes.is_empty()
     }
 
-    /// The first match that takes a request. Where the longest prefix's other predicates fail, shorter ones
+    /// The highest-precedence match for a request. If the longest prefix's other predicates fail, shorter prefixes
     /// are tried.
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
         if self.order == RouteOrder::AsWritten {
@@ -138,7 +138,7 @@ impl<T> Table for PathTable<T> {
                 PathKey::Pattern(pattern) => {
                     Arc::make_mut(self.patterns.get_or_insert_default()).insert(pattern, candidate);
                 }
-                PathKey::Call(_) => {} // no match of an HTTPRoute
+                PathKey::Call(_) => {} // HTTPRoutes have no gRPC matches
                 PathKey::Exact(path) => insert_leaf(self.exact.get_or_insert_default(), path, candidate),
                 PathKey::Prefix(path) => {
                     if self.prefixes.get(&**path).is_none() {
@@ -180,15 +180,15 @@ impl<T> Table for PathTable<T> {
     }
 }
 
-/// The number of a prefix's elements.
+/// The number of segments in a prefix.
 fn depth(prefix: &str) -> usize {
     prefix.bytes().filter(|byte| *byte == b'/').count()
 }
 
-/// Where the first 0, 1, … elements of a path end, as far as the deepest prefix reaches.
+/// The end offsets of a path's first 0, 1, … segments, up to the deepest prefix.
 fn element_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
-    // Not `extend`: where it is not inlined, it costs half of a lookup.
+    // Not `extend`: when it is not inlined, it takes half of a lookup's time.
     let mut ends = SmallVec::new();
     ends.push(0);
     for (at, _) in slashes.take(deepest) {
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(element_ends("/", 9).as_slice(), [0, 1]);
     }
 
-    /// A depth is tried while some prefix has it, and no longer.
+    /// A depth is probed only while some prefix has it.
     #[test]
     fn depths_follow_the_prefixes() {
         let prefix = |path: &str| Match {

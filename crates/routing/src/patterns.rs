@@ -8,15 +8,16 @@ use smallvec::SmallVec;
 use crate::candidate::Candidate;
 use crate::precedence::Rank;
 use crate::prefilter::{GRAM, Prefilter, first_bytes};
-use crate::ranked::{self, Buckets, Ranked, TRIED_IN_TURN};
+use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
-/// Regular expressions, each in one place. One is evaluated only if the path has its literals.
+/// Regular expression matches, each stored in exactly one list. One is evaluated only if the path contains its
+/// literals.
 pub(crate) struct Patterns<T> {
-    /// The first few, and those without a literal of [`GRAM`] bytes.
-    in_turn: Vec<Arc<Filtered<T>>>,
-    /// The others, under the piece of their literals that the fewest had when they came. Unlike an automaton over all
-    /// literals, this need not be made anew for a change.
+    /// The first few, and those without a literal of [`GRAM`] bytes. They are scanned linearly.
+    linear: Vec<Arc<Filtered<T>>>,
+    /// The others, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
+    /// an automaton over all literals, this index can be updated incrementally.
     by_gram: Buckets<Arc<Filtered<T>>>,
 }
 
@@ -31,20 +32,20 @@ impl<T> Ranked for Arc<Filtered<T>> {
         self.candidate.rank()
     }
 
-    fn is_of(&self, route: &Arc<Route>) -> bool {
-        self.candidate.is_of(route)
+    fn belongs_to(&self, route: &Arc<Route>) -> bool {
+        self.candidate.belongs_to(route)
     }
 }
 
 impl<T> Default for Patterns<T> {
     fn default() -> Self {
-        Patterns { in_turn: Vec::new(), by_gram: Buckets::default() }
+        Patterns { linear: Vec::new(), by_gram: Buckets::default() }
     }
 }
 
 impl<T> Clone for Patterns<T> {
     fn clone(&self) -> Self {
-        Patterns { in_turn: self.in_turn.clone(), by_gram: self.by_gram.clone() }
+        Patterns { linear: self.linear.clone(), by_gram: self.by_gram.clone() }
     }
 }
 
@@ -56,16 +57,18 @@ impl<T> Patterns<T> {
         let path = request.path.as_bytes();
         let first = first_bytes(path);
         let fits = |one: &Arc<Filtered<T>>| {
-            one.prefilter.admits(first, path) && one.pattern.matches(path) && one.candidate.takes(request)
+            one.prefilter.admits(first, path)
+                && one.pattern.matches(path)
+                && one.candidate.matches_predicates(request)
         };
-        let mut best = ranked::first(None, &self.in_turn, fits);
+        let mut best = ranked::first(None, &self.linear, fits);
         if !self.by_gram.is_empty() {
             best = self.lists_for(path).into_iter().fold(best, |best, list| ranked::first(best, list, fits));
         }
         best.map(|one| &one.candidate)
     }
 
-    /// Each once, or a path that repeats itself would cost the square of its length.
+    /// The lists for a path's n-grams, deduplicated so that a repetitive path does not take quadratic time.
     fn lists_for(&self, path: &[u8]) -> SmallVec<[&[Arc<Filtered<T>>]; 32]> {
         let lists = path.windows(GRAM).map(|gram| self.by_gram.get(gram));
         let mut lists: SmallVec<[_; 32]> = lists.filter(|list| !list.is_empty()).collect();
@@ -78,21 +81,21 @@ impl<T> Patterns<T> {
         let new =
             Arc::new(Filtered { prefilter: Prefilter::of(pattern), pattern: pattern.clone(), candidate });
         let rarest = new.prefilter.grams().min_by_key(|gram| self.by_gram.get(gram).len());
-        match rarest.filter(|_| self.in_turn.len() >= TRIED_IN_TURN) {
+        match rarest.filter(|_| self.linear.len() >= MAX_LINEAR_SCAN) {
             Some(gram) => self.by_gram.insert(gram, Arc::clone(&new)),
-            None => ranked::insert(&mut self.in_turn, new),
+            None => ranked::insert(&mut self.linear, new),
         }
     }
 
-    /// Removes a pattern of a route. Answers whether none is left.
+    /// Removes a route's pattern. Returns whether no pattern is left.
     pub(crate) fn remove(&mut self, pattern: &Pattern, route: &Arc<Route>) -> bool {
-        self.in_turn.retain(|one| !one.is_of(route));
+        self.linear.retain(|one| !one.belongs_to(route));
         Prefilter::of(pattern).grams().for_each(|gram| self.by_gram.remove(gram, route));
-        self.in_turn.is_empty() && self.by_gram.is_empty()
+        self.linear.is_empty() && self.by_gram.is_empty()
     }
 
     /// All matches, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
-        self.by_gram.lists().flatten().chain(&self.in_turn).map(|one| &one.candidate)
+        self.by_gram.lists().flatten().chain(&self.linear).map(|one| &one.candidate)
     }
 }

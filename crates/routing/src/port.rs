@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use portcullis_model::{HostPattern, Listener, ListenerProtocol, Port, Route, Rule};
 
+use crate::host_listeners::HostListeners;
 use crate::hosts::HostMap;
 use crate::listener::Compile;
-use crate::takers::Takers;
 use crate::{ByListener, ListenerTable};
 
-/// Whether a connection is in clear or over TLS. Listeners of the two on one port do not compete for hosts.
+/// Whether a connection is plaintext or TLS. HTTP and HTTPS listeners on one port do not compete for hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scheme {
-    /// HTTP in clear.
+    /// Plaintext HTTP.
     Http,
-    /// HTTP over TLS or QUIC, which count as one.
+    /// HTTP over TLS or QUIC.
     Https,
 }
 
 impl Scheme {
-    /// The scheme of a listener's protocol; none below HTTP.
+    /// The scheme of a listener's protocol. `None` for L4 protocols.
     #[must_use]
     pub fn of(protocol: &ListenerProtocol) -> Option<Scheme> {
         match protocol {
@@ -30,41 +30,41 @@ impl Scheme {
     }
 }
 
-/// The request's host is another listener's than the one its connection's SNI chose. The answer is 421
-/// (RFC 9110 §15.5.20), so that a client tries again on a connection of its own.
+/// The request's host belongs to a different listener from the one that the connection's SNI selected. The response
+/// is 421 (RFC 9110 §15.5.20), so that the client retries on a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("another listener than the one that the connection was opened for serves the request's host")]
+#[error("the request's host belongs to a different listener than the connection's SNI")]
 pub struct Misdirected;
 
 /// The listeners of one port with their rules. `T` is what the engine compiles a rule to.
 pub struct PortTable<T> {
     port: Port,
     tables: ByListener<Arc<ListenerTable<T>>>,
-    hosts: HostMap<Takers<T>>,
-    /// Two listeners want the same place. Resolution makes no such port, but a proxy that is sent its listeners one by
-    /// one may have it for a moment.
-    contested: bool,
+    hosts: HostMap<HostListeners<T>>,
+    /// Whether two listeners have the same hostname and scheme. Resolution never produces that, but a proxy that
+    /// receives its listeners one by one may see it briefly.
+    has_conflict: bool,
 }
 
 impl<T> Default for PortTable<T> {
     fn default() -> Self {
         let (tables, hosts) = (ByListener::default(), HostMap::default());
-        PortTable { port: Port::default(), tables, hosts, contested: false }
+        PortTable { port: Port::default(), tables, hosts, has_conflict: false }
     }
 }
 
 impl<T> PortTable<T> {
     /// The table of a port.
     ///
-    /// `compile` makes of a rule, as a listener has it, what the engine needs to serve it, once per listener.
+    /// `compile` turns a rule into the form that the engine serves. It is called once per rule and listener.
     #[must_use]
     pub fn build(port: &Port, compile: impl Fn(&Listener, &Arc<Route>, &Arc<Rule>) -> T) -> PortTable<T> {
         PortTable::default().update(port, compile)
     }
 
-    /// The table of a port's next version. What did not change (the same allocations) is shared with this one,
-    /// and not compiled again: `compile` may depend on the listener's identity, port and scheme, and on route
-    /// and rule, but on nothing else.
+    /// The table for a new version of the port. Pointer-equal parts are shared with this table and not compiled
+    /// again, so `compile` may depend only on the listener's identity, port, scheme, filter order and backend TLS
+    /// settings, and on the route and rule.
     #[must_use]
     pub fn update(
         &self,
@@ -73,40 +73,40 @@ impl<T> PortTable<T> {
     ) -> PortTable<T> {
         let compile: Compile<'_, T> = &compile;
         let (tables, hosts) = (self.tables.clone(), self.hosts.clone());
-        let mut next = PortTable { port: port.clone(), tables, hosts, contested: self.contested };
+        let mut next = PortTable { port: port.clone(), tables, hosts, has_conflict: self.has_conflict };
         let changes = port.since(&self.port);
-        changes.iter().filter_map(|change| change.old.as_ref()).for_each(|old| next.leave(old));
+        changes.iter().filter_map(|change| change.old.as_ref()).for_each(|old| next.remove_listener(old));
         for change in &changes {
             let Some(id) = change.id() else { continue };
             let table = change.new.as_ref().map(|listener| match self.tables.get(id) {
                 Some(table) => Arc::new(table.update(listener, compile)),
                 None => Arc::new(ListenerTable::build(listener, compile)),
             });
-            table.iter().for_each(|table| next.enter(table));
+            table.iter().for_each(|table| next.add_listener(table));
             next.tables.set(id, table);
         }
-        if next.contested {
-            (next.hosts, next.contested) = (HostMap::default(), false);
+        if next.has_conflict {
+            (next.hosts, next.has_conflict) = (HostMap::default(), false);
             let in_order: Vec<_> = next.listeners().into_iter().cloned().collect();
-            in_order.iter().for_each(|table| next.enter(table));
+            in_order.iter().for_each(|table| next.add_listener(table));
         }
         next
     }
 
-    /// The first of two that want a place stays.
-    fn enter(&mut self, table: &Arc<ListenerTable<T>>) {
+    /// Indexes a listener by hostname. If two conflict, the first wins.
+    fn add_listener(&mut self, table: &Arc<ListenerTable<T>>) {
         let Listener { hostname, protocol, .. } = &**table.listener();
-        let Some(takers) = self.hosts.get_or_insert_with(hostname, Takers::nobody) else { return };
-        for place in takers.places(protocol) {
-            self.contested |= place.is_some();
-            place.get_or_insert_with(|| Arc::clone(table));
+        let Some(listeners) = self.hosts.get_or_insert_with(hostname, HostListeners::empty) else { return };
+        for slot in listeners.slots(protocol) {
+            self.has_conflict |= slot.is_some();
+            slot.get_or_insert_with(|| Arc::clone(table));
         }
     }
 
-    fn leave(&mut self, listener: &Listener) {
-        let Some(takers) = self.hosts.get_mut(&listener.hostname) else { return };
-        takers.places(&listener.protocol).for_each(|place| *place = None);
-        if takers.is_nobody() {
+    fn remove_listener(&mut self, listener: &Listener) {
+        let Some(listeners) = self.hosts.get_mut(&listener.hostname) else { return };
+        listeners.slots(&listener.protocol).for_each(|slot| *slot = None);
+        if listeners.is_empty() {
             self.hosts.remove(&listener.hostname);
         }
     }
@@ -117,34 +117,34 @@ impl<T> PortTable<T> {
         self.port.listeners.iter().filter_map(|listener| self.tables.get(&listener.id)).collect()
     }
 
-    /// The listener that takes requests for a canonical host: the most specific of its scheme, alone
-    /// (GatewayHTTPListenerIsolation). None: the answer is 404.
+    /// The listener for a canonical host: only the most specific one of its scheme (GatewayHTTPListenerIsolation).
+    /// If there is none, the response is 404.
     #[must_use]
     pub fn listener_for_host<'t>(&'t self, scheme: Scheme, host: &str) -> Option<&'t Arc<ListenerTable<T>>> {
-        self.hosts.find(host, |takers| takers.of(scheme))
+        self.hosts.find(host, |listeners| listeners.of(scheme))
     }
 
-    /// Every listener of a scheme whose hostname takes a canonical host, the most specific first.
+    /// Every listener of a scheme whose hostname matches a canonical host, the most specific first.
     pub fn listeners_for_host<'t, 'h>(
         &'t self,
         scheme: Scheme,
         host: &'h str,
     ) -> impl Iterator<Item = &'t Arc<ListenerTable<T>>> + use<'t, 'h, T> {
-        self.hosts.matching(host).filter_map(move |takers| takers.of(scheme))
+        self.hosts.matching(host).filter_map(move |listeners| listeners.of(scheme))
     }
 
-    /// The listener that a TLS connection is for, by the ClientHello's server name (in canonical form), whether HTTP is
-    /// inside or not. A connection without one is for the listener without a hostname. None: the connection is closed.
+    /// The HTTPS or TLS listener for a connection's canonical SNI. A connection without SNI goes to the listener
+    /// without a hostname. If there is none, the connection is closed.
     #[must_use]
     pub fn listener_for_sni<'t>(&'t self, server_name: Option<&str>) -> Option<&'t Arc<ListenerTable<T>>> {
-        self.hosts.find(server_name.unwrap_or_default(), |takers| takers.tls.as_ref())
+        self.hosts.find(server_name.unwrap_or_default(), |listeners| listeners.tls.as_ref())
     }
 
-    /// The listener of a request over TLS, which must be that of its connection. Listeners below HTTP take no part. None: no listener takes the
-    /// host, the answer is 404.
+    /// The listener for a request over TLS, which must be the one that the connection was accepted for. L4
+    /// listeners are not considered. If no listener matches the host, the response is 404.
     ///
     /// # Errors
-    /// [`Misdirected`] if another listener takes the host.
+    /// [`Misdirected`] if a different listener matches the host.
     pub fn listener_on_connection<'t>(
         &'t self,
         connection: &Listener,

@@ -6,13 +6,13 @@ use portcullis_model::{Age, Match, QualifiedName, ValueMatch};
 
 use crate::paths::PathKey;
 
-/// What decides between two matches of a listener that both take a request, in this order.
+/// The criteria, in order, that decide between two of a listener's matches that both match a request.
 ///
 /// Source: HTTPRouteRule.matches field documentation, with the route's own hostname first
-/// (GatewayRouteHostnameIntersectionPrecedence). Regular expressions stand between exact paths and prefixes,
-/// the longer pattern first: a decision of ours where the API leaves it to implementations. Between calls, by
-/// GRPCRouteRule.matches: characters of the service, then of the method, regular expressions by their own. Where rules
-/// are tried as they are written, what stands between hostname and age decides nothing.
+/// (GatewayRouteHostnameIntersectionPrecedence). Regular expressions rank between exact paths and prefixes, the
+/// longer pattern first; the API leaves that to implementations. For gRPC, GRPCRouteRule.matches applies: the
+/// length of the service, then of the method, where a regular expression counts with its own length. With
+/// `preserveRouteOrder`, the criteria between hostname and age are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Criterion {
     /// A GRPCRoute over an HTTPRoute, for a gRPC call.
@@ -43,11 +43,11 @@ pub enum Criterion {
     MatchOrder,
 }
 
-/// What precedence asks of a match itself. The lesser is first.
+/// The properties of a match that determine its precedence. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Shape {
     kind: PathKind,
-    /// Of a path, or of a gRPC service.
+    /// The length of the path, or of the gRPC service.
     length: Reverse<u32>,
     /// Whether there is a method, or the length of a gRPC method.
     method: Reverse<u32>,
@@ -69,7 +69,7 @@ impl Shape {
         let characters =
             |value: &Option<ValueMatch>| value.as_ref().map_or(0, |value| value.as_str().chars().count());
         let (kind, length_of) = match path {
-            PathKey::Exact(_) => (PathKind::Exact, 0), // of two that match one path none is longer
+            PathKey::Exact(_) => (PathKind::Exact, 0), // exact matches of the same path have equal lengths
             PathKey::Pattern(pattern) => (PathKind::Pattern, pattern.as_str().len()),
             PathKey::Prefix(prefix) => (PathKind::Prefix, prefix.len()),
             PathKey::Call(call) => (PathKind::Call, characters(&call.service)),
@@ -90,7 +90,7 @@ impl Shape {
     }
 
     /// The first criterion by which two differ, if they do.
-    fn decider(&self, other: &Shape) -> Option<Criterion> {
+    fn deciding_criterion(&self, other: &Shape) -> Option<Criterion> {
         let (length, method) = match self.kind {
             PathKind::Call => (Criterion::Service, Criterion::Call),
             _ => (Criterion::PathLength, Criterion::Method),
@@ -105,8 +105,8 @@ impl Shape {
         differences.iter().find(|(differs, _)| *differs).map(|(_, criterion)| *criterion)
     }
 
-    /// Whether the match asks for nothing but its path.
-    pub(crate) fn is_bare(self) -> bool {
+    /// Whether the match has no predicate other than its path.
+    pub(crate) fn is_path_only(self) -> bool {
         let method = !self.is_call() && self.method != Reverse(0);
         !method && (self.headers, self.query) == (Reverse(0), Reverse(0))
     }
@@ -122,10 +122,10 @@ impl Shape {
     }
 }
 
-/// A match's place among all of its hostname. The lesser is first.
+/// A match's precedence among all matches of its hostname. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
-    /// None of them has one where rules are tried as they are written.
+    /// `None` for all matches if rules are tried in written order.
     pub(crate) shape: Option<Shape>,
     pub(crate) age: Age,
     /// The route.
@@ -136,9 +136,9 @@ pub(crate) struct Rank<'t> {
 
 impl Rank<'_> {
     /// The first criterion by which two differ.
-    pub(crate) fn decider(&self, other: &Rank<'_>) -> Criterion {
+    pub(crate) fn deciding_criterion(&self, other: &Rank<'_>) -> Criterion {
         let shapes = self.shape.zip(other.shape);
-        if let Some(criterion) = shapes.and_then(|(one, two)| one.decider(&two)) {
+        if let Some(criterion) = shapes.and_then(|(one, two)| one.deciding_criterion(&two)) {
             return criterion;
         }
         let differences = [

@@ -1,4 +1,4 @@
-//! What a match asks beside the path.
+//! Method, header and query parameter matching.
 
 use smallvec::SmallVec;
 
@@ -6,12 +6,12 @@ use portcullis_model::{HeaderMatch, HeaderName, Match, QueryMatch};
 
 use crate::{HeaderSource, Request};
 
-/// The first thing of a match that a request does not fulfil, in the order of precedence.
+/// The first predicate of a match that a request fails, in order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Mismatch<'t> {
     /// The path.
     Path,
-    /// The method, which had to be this.
+    /// The method. Holds the expected one.
     Method(&'t str),
     /// This header, absent or different.
     Header(&'t HeaderMatch),
@@ -19,7 +19,7 @@ pub enum Mismatch<'t> {
     Query(&'t QueryMatch),
 }
 
-/// The first predicate beside the path that a request does not fulfil.
+/// The first predicate other than the path that a request fails.
 pub(crate) fn unmet<'t, H: HeaderSource + ?Sized>(
     wanted: &'t Match,
     request: &Request<'_, H>,
@@ -27,8 +27,9 @@ pub(crate) fn unmet<'t, H: HeaderSource + ?Sized>(
     if let Some(method) = wanted.method.as_deref().filter(|method| *method != request.method) {
         return Some(Mismatch::Method(method));
     }
-    let met =
-        |header: &HeaderMatch| header_fits(header, request.headers) || request.promises(header.name.as_str());
+    let met = |header: &HeaderMatch| {
+        header_fits(header, request.headers) || request.announces(header.name.as_str())
+    };
     let headers = || wanted.headers.iter().find(|header| !met(header));
     let query = || wanted.query.iter().find(|query| !request.parameters().fits(&query.name, &query.value));
     headers().map(Mismatch::Header).or_else(|| query().map(Mismatch::Query))
@@ -38,19 +39,19 @@ fn header_fits<H: HeaderSource + ?Sized>(wanted: &HeaderMatch, headers: &H) -> b
     with_header(headers, &wanted.name, |value| wanted.value.takes(value)) == Some(true)
 }
 
-/// Looks at a header's value, if it is there; several fields of a name are one value, joined by commas (RFC 9110 §5.3).
+/// Calls `inspect` with a header's value, if present. Repeated fields are joined with commas (RFC 9110 §5.3).
 pub(crate) fn with_header<H: HeaderSource + ?Sized, R>(
     headers: &H,
     name: &HeaderName,
-    look: impl FnOnce(&[u8]) -> R,
+    inspect: impl FnOnce(&[u8]) -> R,
 ) -> Option<R> {
     let mut values = headers.values(name.as_str());
     let first = values.next()?;
-    let Some(second) = values.next() else { return Some(look(first)) };
+    let Some(second) = values.next() else { return Some(inspect(first)) };
     let mut joined = SmallVec::<[u8; 256]>::from_slice(first);
     for value in std::iter::once(second).chain(values) {
         joined.push(b',');
         joined.extend_from_slice(value);
     }
-    Some(look(&joined))
+    Some(inspect(&joined))
 }

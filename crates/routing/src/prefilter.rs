@@ -5,13 +5,13 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Hir, HirKind};
 
-/// The length of the pieces by which patterns are looked up, in bytes: enough to tell thousands apart.
+/// The length in bytes of the n-grams that index patterns. It is enough to distinguish thousands.
 pub(crate) const GRAM: usize = 4;
 
-/// What a path must have for a pattern to be worth running.
+/// The literals that a path must contain for a pattern to be worth evaluating.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Prefilter {
-    /// The first bytes of `prefix`, and a mask of how many they are: one comparison refuses most paths.
+    /// The first bytes of `prefix` and a mask for their length, so that one comparison rejects most paths.
     head: u64,
     mask: u64,
     prefix: Box<[u8]>,
@@ -31,13 +31,13 @@ impl Prefilter {
         let prefix: Box<[u8]> = prefixes.longest_common_prefix().unwrap_or_default().into();
         let suffix: Box<[u8]> = suffixes.longest_common_suffix().unwrap_or_default().into();
         let inner = Some(longest_inner(&hir)).filter(|inner| {
-            !contains(&prefix, inner) && !contains(&suffix, inner) // else it would be looked for twice
+            !contains(&prefix, inner) && !contains(&suffix, inner) // otherwise it would be searched for twice
         });
         let (head, mask) = (first_bytes(&prefix), first_bytes(&vec![u8::MAX; prefix.len()]));
         Prefilter { head, mask, prefix, suffix, inner: inner.unwrap_or_default().into() }
     }
 
-    /// Pieces that are in every path that the pattern matches. The last come first: paths begin alike.
+    /// The n-grams that occur in every matching path, last first, because paths tend to share their beginnings.
     pub(crate) fn grams(&self) -> impl Iterator<Item = &[u8]> {
         [&self.prefix, &self.inner, &self.suffix].into_iter().flat_map(|literal| literal.windows(GRAM)).rev()
     }
@@ -62,7 +62,7 @@ fn contains(path: &[u8], literal: &[u8]) -> bool {
     literal.is_empty() || memchr::memmem::find(path, literal).is_some()
 }
 
-/// The longest literal that stands on its own in the pattern, not in an alternative or repetition.
+/// The longest literal in the pattern that is not inside an alternation or repetition.
 fn longest_inner(hir: &Hir) -> &[u8] {
     match hir.kind() {
         HirKind::Literal(literal) => &literal.0,
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lacks_a_literal_is_not_admitted() {
+    fn rejects_paths_that_lack_a_literal() {
         let admits = |pattern: &str, path: &str| {
             let filter = Prefilter::of(&Pattern::new(pattern).unwrap());
             filter.admits(first_bytes(path.as_bytes()), path.as_bytes())

@@ -1,13 +1,13 @@
-//! CORS preflight requests: they ask about another request, whose rule answers them.
+//! CORS preflight requests. One is routed like the actual request that it announces.
 
 use crate::HeaderSource;
 
 /// What a preflight request announces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Preflight<'h> {
-    /// The method of the request to come.
+    /// The method of the actual request (`Access-Control-Request-Method`).
     pub method: &'h str,
-    /// The names of its headers that are worth a question, in a list with commas; empty if there are none.
+    /// The comma-separated header names in `Access-Control-Request-Headers`. Empty if there are none.
     pub headers: &'h [u8],
 }
 
@@ -27,20 +27,20 @@ impl<'h> Preflight<'h> {
     }
 }
 
-/// The names of the headers that a request to come will have. Sorted once: a client chooses how many they are, and every match
-/// of a path may ask.
+/// The header names that the actual request will have. They are sorted once, because the client controls how many
+/// there are and every match of a path may search them.
 #[derive(Debug, Default)]
-pub(crate) struct Promised<'h>(Vec<&'h [u8]>);
+pub(crate) struct AnnouncedHeaders<'h>(Vec<&'h [u8]>);
 
-impl<'h> Promised<'h> {
-    pub(crate) fn by(preflight: Preflight<'h>) -> Promised<'h> {
+impl<'h> AnnouncedHeaders<'h> {
+    pub(crate) fn by(preflight: Preflight<'h>) -> AnnouncedHeaders<'h> {
         let names = preflight.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
         names.sort_unstable_by(|one, two| lower(one).cmp(lower(two)));
-        Promised(names)
+        AnnouncedHeaders(names)
     }
 
-    /// Whether a name is among them, in whatever case.
+    /// Whether a name is among them, ignoring case.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.0.binary_search_by(|one| lower(one).cmp(lower(name.as_bytes()))).is_ok()
     }

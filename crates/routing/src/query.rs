@@ -38,8 +38,8 @@ impl<'q> Parameters<'q> {
     }
 }
 
-/// The bytes of a query parameter's name or value with its escapes decoded (RFC 3986 §2.1). A `+` is itself: forms encode spaces
-/// so, the Gateway API does not say that queries are forms. What is no escape stands for itself.
+/// Percent-decodes a query parameter's name or value (RFC 3986 §2.1). `+` stays a `+`: forms encode spaces that
+/// way, but the Gateway API does not say that queries are forms. A malformed escape is left unchanged.
 pub fn decoded(raw: &str) -> impl Iterator<Item = u8> {
     let mut rest = raw.as_bytes();
     std::iter::from_fn(move || {

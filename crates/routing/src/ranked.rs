@@ -1,4 +1,4 @@
-//! Matches in the order of precedence: one list, or many by what a request must have for them.
+//! Lists of matches in order of precedence, alone or in buckets by key.
 
 use std::sync::Arc;
 
@@ -8,23 +8,23 @@ use crate::key::Key;
 use crate::keyed::{Keyed, KeyedMap};
 use crate::precedence::Rank;
 
-/// Matches up to which trying each costs less than finding out which to try.
-pub(crate) const TRIED_IN_TURN: usize = 8;
+/// The number of matches up to which a linear scan is cheaper than an index.
+pub(crate) const MAX_LINEAR_SCAN: usize = 8;
 
-/// A match, alone or with what is prepared for it.
+/// A match, possibly with precomputed data.
 pub(crate) trait Ranked: Clone {
     fn rank(&self) -> Rank<'_>;
 
-    fn is_of(&self, route: &Arc<Route>) -> bool;
+    fn belongs_to(&self, route: &Arc<Route>) -> bool;
 }
 
-/// Puts a match in its place.
+/// Inserts a match in order of precedence.
 pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
     let at = list.partition_point(|other| other.rank() < new.rank());
     list.insert(at, new);
 }
 
-/// The first match of a list that fits, unless the `best` of other lists comes before it.
+/// The first match in `list` that fits, unless `best`, from other lists, has higher precedence.
 pub(crate) fn first<'t, V: Ranked>(
     best: Option<&'t V>,
     list: &'t [V],
@@ -34,14 +34,14 @@ pub(crate) fn first<'t, V: Ranked>(
     before.find(|one| fits(one)).or(best)
 }
 
-/// Lists of matches by key. None is empty.
+/// Non-empty lists of matches by key.
 #[derive(Clone)]
 pub(crate) struct Buckets<V>(KeyedMap<Bucket<V>>);
 
 #[derive(Clone)]
 struct Bucket<V> {
     key: Key,
-    /// Shared, for a change copies the buckets of a whole shard.
+    /// Shared, because an update clones the buckets of a whole shard.
     list: Arc<Vec<V>>,
 }
 
@@ -82,11 +82,11 @@ impl<V: Ranked> Buckets<V> {
 
     /// Removes a route's matches from those of a key.
     pub(crate) fn remove(&mut self, key: &[u8], route: &Arc<Route>) {
-        if !self.get(key).iter().any(|one| one.is_of(route)) {
-            return; // and what is shared stays so
+        if !self.get(key).iter().any(|one| one.belongs_to(route)) {
+            return; // avoids copying a shared shard
         }
         let Some(bucket) = self.0.get_mut(key) else { return };
-        Arc::make_mut(&mut bucket.list).retain(|one| !one.is_of(route));
+        Arc::make_mut(&mut bucket.list).retain(|one| !one.belongs_to(route));
         if bucket.list.is_empty() {
             self.0.remove(key);
         }

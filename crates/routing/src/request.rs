@@ -4,10 +4,10 @@ use std::cell::OnceCell;
 
 use portcullis_model::{HeaderName, HeaderValue};
 
-use crate::preflight::{Preflight, Promised};
+use crate::preflight::{AnnouncedHeaders, Preflight};
 use crate::query::Parameters;
 
-/// Where a request's headers are.
+/// Access to a request's headers.
 pub trait HeaderSource {
     /// The values of every field of a name, in order, without surrounding whitespace.
     ///
@@ -31,7 +31,7 @@ pub fn is_grpc(content_type: &[u8]) -> bool {
     content_type.get(..GRPC.len()).is_some_and(|kind| kind.eq_ignore_ascii_case(GRPC))
 }
 
-/// A request as matching sees it. Its query is parsed when a predicate first asks, and once.
+/// A request as matching sees it. Its query is parsed lazily, at most once.
 #[derive(Debug)]
 pub struct Request<'r, H: ?Sized> {
     /// The host as [`Authority::parse`](crate::Authority::parse) gives it.
@@ -42,8 +42,8 @@ pub struct Request<'r, H: ?Sized> {
     pub method: &'r str,
     /// The headers.
     pub headers: &'r H,
-    /// Headers that a preflight request promises count as met, for their values are not known yet.
-    promised: Promised<'r>,
+    /// The headers that a preflight request announces. They match any value, because theirs is not known yet.
+    announced_headers: AnnouncedHeaders<'r>,
     query: &'r str,
     parameters: OnceCell<Parameters<'r>>,
 }
@@ -57,16 +57,16 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
             path,
             method,
             headers,
-            promised: Promised::default(),
+            announced_headers: AnnouncedHeaders::default(),
             query,
             parameters: OnceCell::new(),
         }
     }
 
-    /// The request that this one, a preflight request, announces.
+    /// The actual request that this preflight request announces.
     #[must_use]
     pub fn announced(self, preflight: Preflight<'r>) -> Self {
-        Request { method: preflight.method, promised: Promised::by(preflight), ..self }
+        Request { method: preflight.method, announced_headers: AnnouncedHeaders::by(preflight), ..self }
     }
 
     /// The same request for another path.
@@ -79,9 +79,9 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
         self.headers.values("content-type").next().is_some_and(is_grpc)
     }
 
-    /// Whether a header of this name is promised.
-    pub(crate) fn promises(&self, name: &str) -> bool {
-        self.promised.has(name)
+    /// Whether a preflight request announces this header.
+    pub(crate) fn announces(&self, name: &str) -> bool {
+        self.announced_headers.has(name)
     }
 
     /// The value of the first query parameter of a name, decoded as predicates see it.

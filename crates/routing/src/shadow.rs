@@ -12,31 +12,31 @@ use crate::paths::PathKey;
 use crate::ranked::Ranked;
 use crate::table::Table;
 
-/// A match that never takes a request, because another takes all that it would take.
+/// A match that never wins, because another with higher precedence matches all of its requests.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shadowed {
     /// The rule.
     pub rule: Arc<Rule>,
-    /// Which of its matches, from 0.
+    /// The index of the match within the rule.
     pub match_index: usize,
-    /// The rule that covers it.
+    /// The rule that shadows it.
     pub by: Arc<Rule>,
-    /// Which of that rule's matches, from 0.
+    /// The index of the shadowing match within that rule.
     pub by_match_index: usize,
 }
 
-/// The shadowed matches of a listener's routes, by route and place.
+/// The shadowed matches of a listener's routes, sorted by rule and match.
 ///
-/// Sound and not complete: found are matches behind an equal one under the same hostname, and prefixes behind a
-/// regular expression that takes everything below a literal (`/a.*`), each under all of the route's hostnames
-/// that the listener takes. (`OPTIONS *`, which no regular expression of paths takes, is left out of account.)
+/// Sound but not complete. It finds matches that follow an equal one under the same hostname, and prefixes covered
+/// by a regular expression of the form `/literal.*`. A match must be shadowed under all of the route's hostnames
+/// that the listener serves. `OPTIONS *`, which no path expression matches, is ignored.
 #[must_use]
 pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
     let table = ListenerTable::build(listener, &|_, _, _| ());
-    let mut seen = Seen::default();
-    table.hosts().all().for_each(|paths| seen.look(listener, &**paths));
-    table.calls().all().for_each(|calls| seen.look(listener, &**calls));
-    let Seen { covered, reached } = seen;
+    let mut findings = Findings::default();
+    table.hosts().all().for_each(|paths| findings.check_table(listener, &**paths));
+    table.calls().all().for_each(|calls| findings.check_table(listener, &**calls));
+    let Findings { covered, reached } = findings;
     let unreached = covered.into_iter().filter(|(key, _)| !reached.contains(key));
     let mut all: Vec<_> = unreached.map(|(_, shadowed)| shadowed).collect();
     all.sort_by(|one, two| (&one.rule.id, one.match_index).cmp(&(&two.rule.id, two.match_index)));
@@ -45,14 +45,14 @@ pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
 
 /// What has been found so far, by rule and match.
 #[derive(Default)]
-struct Seen {
+struct Findings {
     covered: HashMap<(*const Rule, u32), Shadowed, RandomState>,
     reached: HashSet<(*const Rule, u32), RandomState>,
 }
 
-impl Seen {
-    /// Looks at the matches of one hostname, if the listener takes it.
-    fn look<P: Table<Compiled = ()>>(&mut self, listener: &Listener, table: &P) {
+impl Findings {
+    /// Checks the matches of one hostname, if the listener serves it.
+    fn check_table<P: Table<Compiled = ()>>(&mut self, listener: &Listener, table: &P) {
         if !listener.hostname.intersects(table.hostname()) {
             return;
         }
@@ -79,18 +79,18 @@ fn shadowed_by(candidate: &Candidate<()>, by: &Candidate<()>) -> Shadowed {
     }
 }
 
-/// The matches of a hostname that come before others.
+/// The higher-precedence matches of a hostname.
 #[derive(Default)]
 struct Earlier<'t> {
-    equal: HashMap<Asked, &'t Candidate<()>, RandomState>,
-    /// Regular expressions that take every path which begins with a literal.
+    equal: HashMap<MatchKey, &'t Candidate<()>, RandomState>,
+    /// Regular expressions that match every path beginning with a literal.
     open: Vec<(&'t str, &'t Candidate<()>)>,
 }
 
 impl<'t> Earlier<'t> {
     fn cover_of(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
-        let equal = || self.equal.get(&Asked::by(matched)).copied();
+        let equal = || self.equal.get(&MatchKey::of(matched)).copied();
         let found =
             equal().or_else(|| self.open.iter().find(|open| covers(open, matched)).map(|(_, one)| *one));
         found.filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
@@ -98,7 +98,7 @@ impl<'t> Earlier<'t> {
 
     fn add(&mut self, candidate: &'t Candidate<()>) {
         let Some(matched) = candidate.matched() else { return };
-        self.equal.entry(Asked::by(matched)).or_insert(candidate);
+        self.equal.entry(MatchKey::of(matched)).or_insert(candidate);
         if let PathMatch::Regex(pattern) = &matched.path {
             let literal = pattern.as_str().strip_suffix(".*");
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte);
@@ -109,7 +109,7 @@ impl<'t> Earlier<'t> {
     }
 }
 
-/// Whether an open regular expression takes every request that a prefix match would take.
+/// Whether a `/literal.*` expression matches every request that a prefix match does.
 fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> bool {
     let PathKey::Prefix(prefix) = PathKey::of(&matched.path) else { return false };
     let Some(open) = candidate.matched() else { return false };
@@ -120,31 +120,31 @@ fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> boo
         && open.query.iter().all(|query| matched.query.contains(query))
 }
 
-/// What a match asks for, in a form that is equal for all matches that ask for the same.
+/// A normalised match. Equivalent matches have equal keys.
 #[derive(PartialEq, Eq, Hash)]
-struct Asked {
+struct MatchKey {
     path: (u8, String),
     method: Option<Arc<str>>,
     headers: Vec<(String, bool, String)>,
     query: Vec<(String, bool, String)>,
 }
 
-impl Asked {
-    fn by(matched: &Match) -> Asked {
+impl MatchKey {
+    fn of(matched: &Match) -> MatchKey {
         let path = match PathKey::of(&matched.path) {
             PathKey::Exact(path) => (0, path.into_owned()),
             PathKey::Pattern(pattern) => (1, pattern.as_str().to_owned()),
             PathKey::Prefix(path) => (2, path.into_owned()),
-            PathKey::Call(call) => (3, format!("{:?}", (asked(&call.service), asked(&call.method)))),
+            PathKey::Call(call) => (3, format!("{:?}", (call_key(&call.service), call_key(&call.method)))),
         };
         let headers = matched.headers.iter().map(|header| predicate(header.name.as_str(), &header.value));
         let query = matched.query.iter().map(|query| predicate(&query.name, &query.value));
-        Asked { path, method: matched.method.clone(), headers: sorted(headers), query: sorted(query) }
+        MatchKey { path, method: matched.method.clone(), headers: sorted(headers), query: sorted(query) }
     }
 }
 
-/// A name that a call must have, and whether it is a regular expression.
-fn asked(value: &Option<ValueMatch>) -> Option<(bool, &str)> {
+/// A gRPC service or method match: whether it is a regular expression, and its value.
+fn call_key(value: &Option<ValueMatch>) -> Option<(bool, &str)> {
     value.as_ref().map(|value| (matches!(value, ValueMatch::Regex(_)), value.as_str()))
 }
 

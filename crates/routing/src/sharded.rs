@@ -1,4 +1,4 @@
-//! A hash map in shards that successive versions share.
+//! A persistent hash map, whose versions share unchanged shards.
 
 mod shard;
 
@@ -11,20 +11,20 @@ use foldhash::fast::RandomState;
 use self::shard::Shard;
 use crate::keyed::Keyed;
 
-/// Shards in a row. A change copies one shard, its row and the list of rows.
+/// Shards per row. An update copies one shard, its row and the list of rows.
 const ROW: usize = 16;
-/// Shards of which the rows stay in a processor's cache, so that a lookup does not wait for them.
+/// The number of shards up to which the rows stay in the CPU cache.
 const CACHED: usize = 256;
-/// Mean number of values of a shard above which there are four times as many shards, until they are [`CACHED`].
+/// The mean shard size above which the number of shards is quadrupled, while it is below [`CACHED`].
 const SMALL_SHARD_VALUES: usize = 16;
-/// The same from then on: lookups count for more than changes.
+/// The same from [`CACHED`] shards on. It is larger, because lookups matter more than updates.
 const SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.
 pub(crate) struct Shards<V> {
     hasher: RandomState,
     rows: Arc<[Arc<[Shard<V>]>]>,
-    /// Of shards: a power of four.
+    /// The number of shards: a power of four.
     count: usize,
     len: usize,
 }
@@ -97,7 +97,8 @@ impl<V: Keyed + Clone> Shards<V> {
         self.shards().flat_map(Shard::iter)
     }
 
-    /// A key's row and its shard's place in that, by one half of its hash; and the other half, for the shard.
+    /// A key's row and its shard's index in the row, from the high half of its hash, and the low half for use
+    /// within the shard.
     fn locate(&self, key: &V::Key) -> (usize, usize, u32) {
         let hash = self.hasher.hash_one(key);
         let shard = (hash >> 32) as usize & (self.count - 1);
@@ -145,7 +146,8 @@ mod tests {
         assert_eq!((shards.len(), shards.count), (100, 64));
     }
 
-    /// Four times as many above a bound, and as before below a quarter of it: a value that comes and goes moves none.
+    /// The map grows fourfold above a threshold and shrinks below a quarter of it, so adding and removing one value
+    /// never reshards.
     #[test]
     fn shards_are_made_and_dropped_at_their_bounds() {
         let mut map = shards(0);
@@ -172,7 +174,7 @@ mod tests {
 
     /// The hash spreads values over shards: a copy of one is cheap.
     #[test]
-    fn no_shard_has_much_more_than_its_part() {
+    fn shards_are_evenly_filled() {
         let shards = shards(10_000);
         let most = shards.shards().map(|shard| shard.iter().count()).max();
         assert!(most.is_some_and(|most| (40..3 * SHARD_VALUES).contains(&most)), "{most:?}");

@@ -1,4 +1,4 @@
-//! What tables of matches have in common, whatever the matches ask for.
+//! The interface common to the HTTP and gRPC match tables.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::candidate::{Candidate, Entry};
 use crate::hosts::HostMap;
 use crate::{HeaderSource, Request};
 
-/// The matches of all routes that have one hostname. A match of another kind of route is in none.
+/// The matches of all routes with one hostname. Matches of another route kind are ignored.
 pub(crate) trait Table: Clone {
     /// What the engine compiles a rule to.
     type Compiled;
@@ -19,7 +19,7 @@ pub(crate) trait Table: Clone {
 
     fn is_empty(&self) -> bool;
 
-    /// The first match that takes a request.
+    /// The highest-precedence match for a request.
     fn find<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,
@@ -38,27 +38,27 @@ pub(crate) trait Table: Clone {
 }
 
 /// Tables by hostname.
-pub(crate) struct Hosted<P>(HostMap<Arc<P>>);
+pub(crate) struct TablesByHost<P>(HostMap<Arc<P>>);
 
-impl<P> Default for Hosted<P> {
+impl<P> Default for TablesByHost<P> {
     fn default() -> Self {
-        Hosted(HostMap::default())
+        TablesByHost(HostMap::default())
     }
 }
 
-impl<P> Clone for Hosted<P> {
+impl<P> Clone for TablesByHost<P> {
     fn clone(&self) -> Self {
-        Hosted(self.0.clone())
+        TablesByHost(self.0.clone())
     }
 }
 
-impl<P: Table> Hosted<P> {
+impl<P: Table> TablesByHost<P> {
     /// The tables of all hostnames, in no particular order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<P>> {
         self.0.values()
     }
 
-    /// The tables of the hostnames that take a host, the most specific first.
+    /// The tables whose hostname matches a host, the most specific first.
     pub(crate) fn matching<'t, 'h>(
         &'t self,
         host: &'h str,
@@ -66,7 +66,7 @@ impl<P: Table> Hosted<P> {
         self.0.matching(host)
     }
 
-    /// The first thing that is found in those tables.
+    /// The first result of `find` over the tables that match a host.
     pub(crate) fn find<'t, F>(&'t self, host: &str, find: impl Fn(&'t Arc<P>) -> Option<F>) -> Option<F> {
         self.0.find(host, find)
     }

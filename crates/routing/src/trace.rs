@@ -1,4 +1,4 @@
-//! Why a request's rule is the one it is.
+//! Explains why a request matched its rule and not the others.
 
 use std::sync::Arc;
 
@@ -10,46 +10,47 @@ use crate::candidate::Candidate;
 use crate::listener::Matched;
 use crate::paths::PathKey;
 use crate::ranked::Ranked;
-use crate::table::{Hosted, Table};
+use crate::table::{Table, TablesByHost};
 use crate::{Criterion, Entry, HeaderSource, ListenerTable, Mismatch, Request};
 
-/// A lookup's answer and what became of every match of the request's host.
+/// A lookup's result, with the outcome of every match for the request's host.
 #[derive(Debug)]
 pub struct Traced<'t, T> {
-    /// What [`ListenerTable::lookup`] answers.
+    /// The result of [`ListenerTable::lookup`].
     pub matched: Option<Matched<'t, T>>,
-    /// Every match under a hostname that takes the request's host, in the order of precedence; those of GRPCRoutes,
-    /// which only gRPC calls see, before those of HTTPRoutes. A match whose
-    /// route has several such hostnames is listed under the most specific.
+    /// Every match under a hostname that matches the request's host, in order of precedence. Matches of GRPCRoutes
+    /// come first and are listed only for gRPC calls. If a route has several such hostnames, its matches are listed
+    /// under the most specific.
     pub tried: Vec<Tried<'t, T>>,
 }
 
-/// A match and what became of it.
+/// A match and its outcome.
 #[derive(Debug)]
 pub struct Tried<'t, T> {
     /// The rule.
     pub entry: &'t Arc<Entry<T>>,
-    /// Which of its matches, from 0.
+    /// The index of the match within the rule.
     pub match_index: usize,
     /// The route's hostname under which it was tried.
     pub hostname: &'t HostPattern,
-    /// What became of it.
+    /// The outcome.
     pub verdict: Verdict<'t>,
 }
 
-/// What became of a match.
+/// The outcome of a match.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict<'t> {
-    /// It takes the request.
+    /// It was selected.
     Won,
-    /// It would take the request, but another comes first by this.
+    /// It matches the request, but another has precedence by this criterion.
     Lost(Criterion),
-    /// It does not take the request, for this first reason.
+    /// It does not match. Holds the first predicate that failed.
     Unmatched(Mismatch<'t>),
 }
 
 impl<T> ListenerTable<T> {
-    /// [`lookup`](Self::lookup), and what became of every match of the request's host. Costs their number.
+    /// Like [`lookup`](Self::lookup), with the outcome of every match for the request's host. Linear in their
+    /// number.
     #[must_use]
     pub fn lookup_traced<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Traced<'t, T> {
         let matched = self.lookup(request);
@@ -62,9 +63,9 @@ impl<T> ListenerTable<T> {
     }
 }
 
-/// Judges all matches under the hostnames that take a request's host.
+/// Evaluates all matches under the hostnames that match a request's host.
 fn try_all<'t, P: Table, H: HeaderSource + ?Sized>(
-    tables: &'t Hosted<P>,
+    tables: &'t TablesByHost<P>,
     request: &Request<'_, H>,
     winner: Option<&Matched<'t, P::Compiled>>,
     tried: &mut Vec<Tried<'t, P::Compiled>>,
@@ -75,13 +76,13 @@ fn try_all<'t, P: Table, H: HeaderSource + ?Sized>(
         candidates.sort_by(|one, two| one.rank().cmp(&two.rank()));
         for candidate in candidates {
             if listed.insert((Arc::as_ptr(&candidate.entry), candidate.match_index)) {
-                tried.push(judge(table.hostname(), candidate, request, winner));
+                tried.push(evaluate(table.hostname(), candidate, request, winner));
             }
         }
     }
 }
 
-fn judge<'t, T, H: HeaderSource + ?Sized>(
+fn evaluate<'t, T, H: HeaderSource + ?Sized>(
     hostname: &'t HostPattern,
     candidate: &'t Candidate<T>,
     request: &Request<'_, H>,
@@ -94,7 +95,7 @@ fn judge<'t, T, H: HeaderSource + ?Sized>(
         }
         (None, Some(winner)) if winner.hostname() != hostname => Verdict::Lost(Criterion::Hostname),
         (None, Some(winner)) if !std::ptr::eq(winner.candidate, candidate) => {
-            Verdict::Lost(winner.candidate.rank().decider(&candidate.rank()))
+            Verdict::Lost(winner.candidate.rank().deciding_criterion(&candidate.rank()))
         }
         (None, _) => Verdict::Won,
     };
@@ -110,7 +111,7 @@ fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(
     if fits { candidate.unmet(request) } else { Some(Mismatch::Path) }
 }
 
-/// Whether a canonical path fits. By the field documentation, not by the table's way of finding it.
+/// Whether a canonical path matches. This follows the field documentation, independently of the table's indexes.
 fn path_fits(wanted: &PathMatch, path: &str) -> bool {
     match PathKey::of(wanted) {
         PathKey::Exact(wanted) => wanted == path,

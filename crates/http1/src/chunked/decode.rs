@@ -1,28 +1,28 @@
-//! Reading chunks, strictly: a size is hexadecimal digits and nothing else, lines and data end with CRLF,
-//! extensions are bounded and dropped (RFC 9112 §7.1).
+//! Strict chunk decoding: a size is only hexadecimal digits, lines and data end with CRLF, and extensions are
+//! limited in size and dropped (RFC 9112 §7.1).
 
 use crate::error::BodyError;
 use crate::fields::Fields;
 use crate::limits::ChunkLimits;
 use crate::trailers::TrailerParser;
 
-/// What a decoder found next.
+/// The result of one decoding step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Piece<'a> {
-    /// Body data, where it lies in the input.
+    /// Body data, borrowed from the input.
     Data(&'a [u8]),
-    /// The input is used up and the body goes on.
+    /// More input is needed.
     More,
-    /// The body is over.
+    /// The body is complete.
     End,
 }
 
-/// Reads a chunked body from input cut anywhere.
+/// Decodes a chunked body from input that may be split anywhere.
 #[derive(Debug, Clone, Default)]
 pub struct ChunkDecoder {
     limits: ChunkLimits,
     state: State,
-    /// The size being read; then the data bytes still to come.
+    /// The size being parsed, then the chunk's remaining data bytes.
     remaining: u64,
     /// Bytes of extensions so far in this chunk's line, and in the body.
     extensions: usize,
@@ -58,7 +58,7 @@ impl ChunkDecoder {
         Self { limits, ..Self::default() }
     }
 
-    /// Makes ready for another body and keeps the memory.
+    /// Resets the decoder for another body, keeping its buffers.
     pub fn reset(&mut self) {
         self.state = State::default();
         self.remaining = 0;
@@ -67,11 +67,11 @@ impl ChunkDecoder {
         self.trailers.clear();
     }
 
-    /// The next piece, and how many bytes of `input` were used up to its end. Bytes after [`Piece::End`] belong to
-    /// the next message.
+    /// Returns the number of bytes of `input` consumed and the next piece. Bytes after [`Piece::End`] belong to the
+    /// next message.
     ///
     /// # Errors
-    /// What is wrong with the framing; the connection must be closed.
+    /// If the framing is invalid. The connection must be closed.
     pub fn decode<'a>(&mut self, input: &'a [u8]) -> Result<(usize, Piece<'a>), BodyError> {
         let mut used = 0;
         loop {
@@ -108,7 +108,7 @@ impl ChunkDecoder {
         self.state == State::End
     }
 
-    /// The trailers, once the body has ended. Those that may not be trailers are not among them.
+    /// The trailers, once the body has ended. Forbidden trailers are left out.
     #[must_use]
     pub fn trailers(&self) -> &Fields {
         self.trailers.fields()

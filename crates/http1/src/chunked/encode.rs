@@ -11,7 +11,7 @@ pub const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 /// The line before the data of a chunk, without allocation.
 #[derive(Debug, Clone, Copy)]
 pub struct ChunkHead {
-    /// Digits from the right, then CRLF.
+    /// The right-aligned digits, then CRLF.
     bytes: [u8; Self::CAPACITY],
     start: usize,
 }

@@ -42,7 +42,7 @@ fn rfc_9110_7_6_1_hop_by_hop_fields_go_and_others_stay() {
     assert!(head.connection().trailers, "what TE said is kept for the writer");
 }
 
-/// RFC 9110 §10.1.4: TE lists codings, of which `trailers` alone says that trailers are taken.
+/// RFC 9110 §10.1.4: TE lists codings, and only `trailers` means that trailers are accepted.
 #[test]
 fn only_te_trailers_asks_for_trailers() {
     for (te, trailers) in [
@@ -58,7 +58,7 @@ fn only_te_trailers_asks_for_trailers() {
 }
 
 #[test]
-fn connection_cannot_name_what_frames_or_routes() {
+fn connection_cannot_remove_framing_or_routing_fields() {
     let mut head = request(
         "1.1",
         "Connection: host, content-length, content-type, x-forwarded-for\r\nContent-Length: 0\r\n\

@@ -71,7 +71,7 @@ fn rfc_9113_8_3_pseudo_fields() {
 }
 
 #[test]
-fn rfc_9113_8_2_2_no_fields_of_a_connection() {
+fn rfc_9113_8_2_2_no_connection_specific_fields() {
     for name in ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"] {
         refused(GET, &[(name, "x")], HeadError::ConnectionField);
     }
@@ -135,7 +135,7 @@ fn limits_are_the_same_as_for_http1() {
     assert_eq!(check(HeadLimits { block: block - 1, fields: 2 }), Err(HeadError::BlockTooLarge));
 }
 
-/// RFC 8441 §4: the tunnel is asked for as HTTP/1.1 would ask for it.
+/// RFC 8441 §4: extended CONNECT becomes the equivalent HTTP/1.1 upgrade.
 #[test]
 fn extended_connect_is_an_upgrade() {
     let start = |pseudo: PseudoFields<'_>, length: bool, ended: bool| {

@@ -1,4 +1,4 @@
-//! Properties: how input is cut changes nothing, and other readers agree.
+//! Property tests: splitting the input changes nothing, and other parsers agree.
 //!
 //! `PROPTEST_CASES` raises the number of cases.
 
@@ -12,7 +12,7 @@ use portcullis_http1::{
 use proptest::prelude::*;
 use proptest::sample::select;
 
-/// Text out of pieces that matter to the grammar, so that most inputs are nearly valid.
+/// Text built from grammar fragments, so that most inputs are nearly valid.
 fn pieces(of: &'static [&'static str]) -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(select(of), 0..24).prop_map(|pieces| pieces.concat().into_bytes())
 }
@@ -81,7 +81,7 @@ fn cuts() -> impl Strategy<Value = Vec<usize>> {
 
 type Summary = Result<Option<(usize, Vec<u8>)>, HeadError>;
 
-/// How a head is seen from outside.
+/// The observable properties of a head.
 fn summary(used: usize, head: &RequestHead) -> (usize, Vec<u8>) {
     let mut text =
         format!("{:?} {:?} {:?} {:?} ", head.framing(), head.host(), head.upgrade(), head.keep_alive())
@@ -90,7 +90,7 @@ fn summary(used: usize, head: &RequestHead) -> (usize, Vec<u8>) {
     (used, text)
 }
 
-/// Feeds ever longer beginnings of `input`.
+/// Feeds growing prefixes of `input`.
 fn parse_grown(input: &[u8], cuts: &[usize]) -> Summary {
     let (mut parser, mut head) = (RequestParser::default(), RequestHead::new());
     for end in cuts.iter().copied().filter(|cut| *cut < input.len()).chain([input.len()]) {
@@ -143,7 +143,7 @@ proptest! {
 
     /// No bytes make the parsers panic.
     #[test]
-    fn any_bytes_are_survived(input in prop::collection::vec(any::<u8>(), 0..200), cuts in cuts()) {
+    fn arbitrary_bytes_do_not_panic(input in prop::collection::vec(any::<u8>(), 0..200), cuts in cuts()) {
         let _ = parse_grown(&input, &cuts);
         let mut head = ResponseHead::new();
         let _ = ResponseParser::default().parse(&input, Exchange::default(), &mut head);
@@ -177,7 +177,7 @@ proptest! {
 }
 
 #[test]
-fn the_frames_of_the_properties_are_reached() {
+fn the_generators_produce_valid_inputs() {
     // The generators would be of no use if every head were wrong.
     let whole = parse_grown(b"POST /a?b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", &[3, 40]);
     assert!(whole.is_ok_and(|whole| whole.is_some_and(|(_, text)| text.starts_with(b"Chunked"))));

@@ -16,7 +16,7 @@ fn parse(input: &[u8]) -> Result<RequestHead, HeadError> {
     Ok(head)
 }
 
-/// `lines` after a request line and Host that are in order.
+/// `lines` after a valid request line and Host.
 fn with_fields(lines: &str) -> Result<RequestHead, HeadError> {
     parse(format!("POST / HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n").as_bytes())
 }

@@ -1,4 +1,4 @@
-//! Response heads: strict towards upstreams too, since a response in doubt could reach the wrong client.
+//! Response heads. Parsing is strict here too, since an ambiguous response could reach the wrong client.
 
 use portcullis_http1::{
     Exchange, Framing, HeadError, HeadLimits, Method, ResponseHead, ResponseParser, Version,
@@ -86,7 +86,7 @@ fn rfc_9112_6_3_framing() {
 }
 
 #[test]
-fn rfc_9112_11_1_ambiguous_responses_are_refused() {
+fn rfc_9112_11_1_ambiguous_responses_are_rejected() {
     for (fields, error) in [
         ("Content-Length: 3\r\nTransfer-Encoding: chunked\r\n", HeadError::ConflictingFraming),
         ("Content-Length: 3\r\nContent-Length: 3\r\n", HeadError::RepeatedContentLength),
@@ -115,7 +115,7 @@ fn rfc_9112_9_3_persistence() {
         ("HTTP/1.0 200 OK\r\nContent-Length: 0\r\nConnection: keep-alive\r\n", true),
         ("HTTP/1.0 200 OK\r\nContent-Length: 0\r\nConnection: keep-alive, close\r\n", false),
         ("HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n", true),
-        // What may follow is a body that cannot be there: the next response could be forged in it.
+        // A forbidden body might follow, and could contain a forged next response.
         ("HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n", false),
         ("HTTP/1.1 204 No Content\r\nTransfer-Encoding: chunked\r\n", false),
     ] {
@@ -124,7 +124,7 @@ fn rfc_9112_9_3_persistence() {
 }
 
 #[test]
-fn rfc_9110_7_6_1_what_connection_said_is_kept_when_its_fields_go() {
+fn rfc_9110_7_6_1_connection_options_survive_stripping() {
     let mut head =
         parse("HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nX: 1\r\n\r\n")
             .unwrap();
@@ -178,7 +178,7 @@ fn limits_hold_for_responses() {
 }
 
 #[test]
-fn responses_made_here_or_read_by_other_libraries() {
+fn local_and_multiplexed_responses() {
     let mut head = ResponseHead::new();
     head.start(Version::Http2, 200);
     head.fields.push(b"content-length", b"5");
@@ -189,9 +189,9 @@ fn responses_made_here_or_read_by_other_libraries() {
     assert_eq!(head.framing(), Framing::None);
 }
 
-/// What an answer without a body says of a length is told to HTTP/1 clients, who have to read one length in it.
+/// The Content-Length of a bodiless response is forwarded to HTTP/1 clients, so it must be a single valid length.
 #[test]
-fn a_length_of_http2_is_one_also_where_no_body_comes() {
+fn http2_content_length_is_validated_without_a_body() {
     for (status, method) in [(304, Method::Get), (200, Method::Head), (204, Method::Get)] {
         for (lengths, finished) in [
             (&["5"][..], Ok(())),

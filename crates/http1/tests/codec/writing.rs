@@ -1,4 +1,4 @@
-//! Heads as written: framed by what the writer is told, whatever the fields say.
+//! Writing heads. The writer's arguments determine the framing, regardless of the fields.
 
 use portcullis_http1::{
     ConnectionField, Exchange, Framing, Known, Method, RequestHead, RequestParser, ResponseHead,
@@ -191,7 +191,7 @@ fn responses_of_our_own() {
 }
 
 #[test]
-fn rfc_9112_9_3_persistence_is_said_where_it_is_not_the_default() {
+fn rfc_9112_9_3_persistence_is_written_unless_it_is_the_default() {
     for (version, keep, expected) in [
         (Version::Http11, true, ConnectionField::Absent),
         (Version::Http11, false, ConnectionField::Close),

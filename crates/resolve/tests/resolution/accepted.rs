@@ -1,4 +1,4 @@
-//! What the cases come to is what Envoy accepts.
+//! Envoy accepts the configuration of every case.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use super::cases;
 
-/// Whatever the steps of all cases come to, as Envoy's resources: a real Envoy takes each of them.
+/// A real Envoy accepts the resources generated from every step of every case.
 #[test]
-fn envoy_accepts_what_every_case_comes_to() {
+fn envoy_accepts_the_configuration_of_every_case() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (mut snapshots, mut seen, mut unseen) = (Vec::new(), HashSet::new(), 0);
     for (file, case) in cases::all() {
@@ -35,7 +35,7 @@ fn envoy_accepts_what_every_case_comes_to() {
     assert!(refused.is_empty(), "{refused:#?}");
 }
 
-/// None where the descriptors lack a message of it.
+/// `None` if the descriptors lack one of its messages.
 fn resources(model: &Arc<Model>) -> Option<Value> {
     let mut translator = Translator::new(Settings::default());
     let snapshot = translator.update(model);

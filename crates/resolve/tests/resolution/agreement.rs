@@ -1,4 +1,4 @@
-//! An updated resolution is a fresh one, and what differs from the one before is told.
+//! Checks that an incremental update equals a full resolution and reports everything that changed.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use portcullis_store::{Bucket, Store};
 use super::expect;
 use super::universe::{self, Edit};
 
-/// Follows edits, and says where the two part, or what changed without being told. Each resolution is noted.
+/// Applies edits, and reports where the two resolutions differ or a change went unreported. Each resolution is
+/// recorded.
 pub(crate) fn follow(
     engine: &Engine,
     edits: &[Edit],
@@ -28,7 +29,7 @@ pub(crate) fn follow(
         if let Some(difference) = expect::difference(resolver.resolved(), &fresh) {
             return Err(format!("{edit}: {difference}"));
         }
-        // What is asked in between changes nothing of what is told later.
+        // Queries between updates must not affect what is reported later.
         let from_nothing = Resolver::new(engine.clone(), &store);
         for gateway in store.keys(&Bucket::all(Kind::Gateway)) {
             if resolver.governance(&store, gateway) != from_nothing.governance(&store, gateway) {

@@ -1,4 +1,4 @@
-//! A case: objects, and what is expected of them, in steps.
+//! A test case: steps of objects and expectations.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ impl Case {
         Ok(Case { name, engine, steps })
     }
 
-    /// What does not hold.
+    /// Runs the case and returns its failures.
     pub(crate) fn run(&self) -> Vec<String> {
         let mut store = Store::new();
         store.apply(given::defaults());
@@ -69,7 +69,7 @@ impl Case {
         failures
     }
 
-    /// What each step comes to where Envoy serves.
+    /// The model of each step for the Envoy engine.
     pub(crate) fn models_for_envoy(&self) -> Vec<Arc<Model>> {
         let engine = Engine { capabilities: Engine::envoy_from_files().capabilities, ..self.engine.clone() };
         let mut store = Store::new();
@@ -82,7 +82,7 @@ impl Case {
         self.steps.iter().map(model).collect()
     }
 
-    /// The models that it comes to, step by step.
+    /// The model of each step.
     pub(crate) fn models(&self) -> Vec<Arc<Model>> {
         let mut store = Store::new();
         store.apply(given::defaults());
@@ -94,7 +94,7 @@ impl Case {
     }
 }
 
-/// The native engine over files, with every port bound; the words change that.
+/// The native engine on files with every port bound, modified by the case's `engine` keywords.
 fn engine(words: &Value) -> Result<Engine, String> {
     let mut engine = Engine::native_from_files().assuming_bound();
     for word in words.as_array().into_iter().flatten() {

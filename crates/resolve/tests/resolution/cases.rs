@@ -1,13 +1,13 @@
-//! Cases as YAML tables: what is given, and what is then said and served.
+//! Test cases in YAML: objects, and their expected statuses and model.
 //!
-//! A person who knows the Gateway API and not this crate can say whether a case is right. How a case is
-//! written is told in `cases/README.md`; `given` fills in what cases leave out.
+//! Someone who knows the Gateway API but not this crate can check a case. `cases/README.md` describes the format,
+//! and `given` fills in what cases leave out.
 
 use std::path::{Path, PathBuf};
 
 use crate::case::Case;
 
-/// Every case of every file under `cases/` holds, from nothing and step by step.
+/// Every case under `cases/` passes, both from scratch and incrementally.
 #[test]
 fn every_case_holds() {
     let only = std::env::var("CASE").unwrap_or_default();
@@ -21,7 +21,7 @@ fn every_case_holds() {
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// Every case, after the name of its file.
+/// Every case, with the name of its file.
 pub(crate) fn all() -> Vec<(String, Case)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
     let mut files: Vec<_> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -1,4 +1,4 @@
-//! What differs in a cluster: whose classes are ours, where backends may be, and what admission refuses.
+//! Cluster-specific behaviour: class ownership, blocked backend addresses, and objects that admission rejects.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule, Severity};
@@ -53,7 +53,7 @@ fn said(conditions: &[portcullis_api::status::Condition]) -> Vec<String> {
 }
 
 #[test]
-fn what_admission_refuses_says_so_on_itself_and_recovers() {
+fn a_rejected_object_reports_it_in_its_status_and_recovers() {
     let engine = engine();
     let mut store =
         store(&[json!({"Gateway": "gw", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]})]);
@@ -108,9 +108,10 @@ fn what_admission_refuses_says_so_on_itself_and_recovers() {
     assert_eq!(resolve(&store, &engine).statuses, resolver.resolved().statuses);
 }
 
-/// What is written of a refused class tells whose it is; a refused policy has no parents of ours, whatever it says.
+/// A rejected class is recognised by its controllerName. A rejected policy without managed ancestors gets no
+/// status.
 #[test]
-fn a_refused_class_of_ours_is_unsupported_and_a_refused_policy_has_no_status() {
+fn a_rejected_class_is_unsupported_and_a_rejected_policy_has_no_status() {
     let mut store =
         store(&[json!({"Gateway": "gw", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]})]);
     store.apply([
@@ -131,10 +132,10 @@ fn a_refused_class_of_ours_is_unsupported_and_a_refused_policy_has_no_status() {
     }
 }
 
-/// Whoever wrote the policy wanted TLS, so that no plain text may go where it leads; nor does a younger policy take its
-/// place, which might trust somebody else. Mended, removed, or come anew: what guards follows.
+/// The policy's author wanted TLS, so its targets must not get plaintext. Nor may a newer policy take its place,
+/// since that might trust another CA. The backend follows when the policy is fixed, removed or created again.
 #[test]
-fn what_a_refused_policy_targets_gets_no_traffic_and_the_policy_says_so() {
+fn the_targets_of_a_rejected_policy_get_no_traffic() {
     let engine = engine();
     let mut store = store(&[
         json!({"Gateway": "gw", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]}),
@@ -179,7 +180,7 @@ fn what_a_refused_policy_targets_gets_no_traffic_and_the_policy_says_so() {
 }
 
 #[test]
-fn classes_of_others_are_not_ours() {
+fn classes_of_other_controllers_are_ignored() {
     let other = json!({"GatewayClass": "other", "controllerName": "example.com/other"});
     let gateway = json!({"Gateway": "gw", "gatewayClassName": "other",
         "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
@@ -189,9 +190,9 @@ fn classes_of_others_are_not_ours() {
     assert!(resolved.model.ports.is_empty());
 }
 
-/// A namespaced Backend or a hand-made slice must not lead to what only this machine can reach.
+/// A namespaced Backend or a hand-written slice must not expose what only this machine can reach.
 #[test]
-fn backends_on_this_machine_or_its_link_are_dropped_unless_allowed() {
+fn loopback_and_link_local_backends_are_dropped_unless_allowed() {
     let ip = |address: &str| json!({"ip": {"address": address, "port": 80}});
     let backend = json!({"Backend": "mixed", "endpoints":
         [ip("10.0.0.9"), ip("127.0.0.1"), ip("127.0.0.2"), ip("169.254.169.254"), {"unix": {"path": "/run/x.sock"}}]});

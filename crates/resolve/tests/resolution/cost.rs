@@ -1,4 +1,4 @@
-//! What a change costs, with many objects around it.
+//! The cost of one change among many objects.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const ROUTES: usize = 10_000;
 /// Edits over which a cost is averaged.
 const EDITS: usize = 20;
 
-/// A route, with a Service of its own and its endpoints, of which the 10,000 are copies.
+/// The template for the 10,000 routes, each with its own Service and endpoints.
 struct Template {
     route: HttpRoute,
     service: Service,
@@ -62,15 +62,15 @@ impl Template {
     }
 }
 
-/// The time that this thread has spent on a processor: other work on the machine does not count.
+/// This thread's CPU time, which other load on the machine does not affect.
 fn cpu_time() -> Duration {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let nanoseconds = text.split(' ').next().and_then(|first| first.parse().ok());
     Duration::from_nanos(nanoseconds.unwrap_or(0))
 }
 
-/// One route's change among 10,000, each with a Service of its own. The time is printed, not judged: it depends on
-/// the machine and the profile.
+/// Changes one route among 10,000, each with its own Service. The time is printed but not asserted, because it
+/// depends on the machine and the profile.
 #[test]
 fn a_route_among_ten_thousand() {
     let mut store = Store::new();

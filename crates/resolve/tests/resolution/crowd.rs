@@ -1,4 +1,4 @@
-//! An updated resolution is a fresh one also among many ListenerSets and routes, of which several change at once.
+//! An incremental update equals a full resolution when several of many ListenerSets and routes change at once.
 
 use portcullis_resolve::{Engine, Resolver, resolve};
 use portcullis_store::{Change, ChangeSet, Store};
@@ -30,7 +30,7 @@ fn listeners() -> impl Strategy<Value = Vec<Value>> {
     vec((protocol, hostname), 1..3).prop_map(move |all| all.into_iter().enumerate().map(listener).collect())
 }
 
-/// An object, and whether it is to be there.
+/// An object, and whether it should exist.
 fn edit() -> impl Strategy<Value = (Value, bool)> {
     let parent = || select(vec!["gw", "gw", "gx"]);
     let gateway = (parent(), listeners()).prop_map(|(name, listeners)| {

@@ -1,7 +1,7 @@
-//! Every field of an EnvoyProxy has an effect that a test sees, or a diagnostic that names it: `tests/every_field.yaml` says
-//! which, and what is said there holds.
+//! Every EnvoyProxy field either has a tested effect or a diagnostic that names it. `tests/every_field.yaml` lists
+//! which, and these tests check that list.
 //!
-//! The properties are those of our types, which `portcullis-referee` holds equal to those of the CRD.
+//! The properties come from our types, which `portcullis-referee` checks against the CRD.
 
 mod docs;
 mod judged;
@@ -17,25 +17,25 @@ use portcullis_model::UpstreamScope;
 use portcullis_resolve::{BootstrapJudge, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
-use self::judged::{Admission, Judge, Judged};
+use self::judged::{Admission, Checked, Checker};
 use self::paths::{below, found, places, schema_path};
 use self::table::{Row, Seen, Table};
 
-/// Objects that have every field of the CRD, between them.
+/// Objects that together have every field of the CRD.
 const RICH: [&str; 2] = ["envoy_proxy.yaml", "envoy_proxy_in_kubernetes.yaml"];
 
 /// The engines by their names in the table.
-fn engines() -> [(&'static str, Judge); 5] {
+fn engines() -> [(&'static str, Checker); 5] {
     let judged = |engine: Engine| engine.judging_bootstraps(BootstrapJudge(|_| Ok(())));
     let anywhere = || UpstreamScope::Anywhere;
     let admission = Rc::new(Admission::default());
-    let judge = |engine, controller| Judge::new(engine, controller, &admission);
+    let checker = |engine, controller| Checker::new(engine, controller, &admission);
     [
-        ("native", judge(Engine::native_from_files(), NATIVE_CONTROLLER)),
-        ("controller", judge(Engine::native_in_cluster(anywhere()), NATIVE_CONTROLLER)),
-        ("native fleets", judge(Engine::native_fleets(anywhere()), NATIVE_CONTROLLER)),
-        ("envoy", judge(judged(Engine::envoy_from_files()), NATIVE_CONTROLLER)),
-        ("envoy fleets", judge(judged(Engine::envoy_fleets(anywhere())), ENVOY_CONTROLLER)),
+        ("native", checker(Engine::native_from_files(), NATIVE_CONTROLLER)),
+        ("controller", checker(Engine::native_in_cluster(anywhere()), NATIVE_CONTROLLER)),
+        ("native fleets", checker(Engine::native_fleets(anywhere()), NATIVE_CONTROLLER)),
+        ("envoy", checker(judged(Engine::envoy_from_files()), NATIVE_CONTROLLER)),
+        ("envoy fleets", checker(judged(Engine::envoy_fleets(anywhere())), ENVOY_CONTROLLER)),
     ]
 }
 
@@ -43,7 +43,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The innermost properties below `spec`, as paths of a schema: `a.b[].c{}`.
+/// The leaf properties below `spec`, as schema paths: `a.b[].c{}`.
 fn leaves() -> Vec<String> {
     let all: BTreeSet<String> =
         constraints(Kind::EnvoyProxy, "v1alpha1").into_iter().map(|line| line.path).collect();
@@ -60,40 +60,40 @@ fn rich() -> Vec<Value> {
 }
 
 #[test]
-fn every_field_is_seen_or_named() {
+fn every_field_is_tested_or_reported() {
     let (table, leaves) = (Table::read(), leaves());
-    let mut failures = table.faults(&leaves);
+    let mut failures = table.errors(&leaves);
     let specs: Vec<Value> = rich().into_iter().chain(table.samples.iter().cloned()).collect();
     let mut by_field: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
     for leaf in &leaves {
         by_field.entry(table.row_of(leaf).map_or("", |(field, _)| field)).or_default().push(leaf);
     }
-    for (name, judge) in engines() {
+    for (name, checker) in engines() {
         for (field, row) in table.fields() {
-            let differs = of_row(name, field, row, &by_field[field], &judge, &specs);
+            let differs = of_row(name, field, row, &by_field[field], &checker, &specs);
             failures.extend(differs.into_iter().map(|failure| format!("on {name}: {failure}")));
         }
     }
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// What of a field is not as a row says of an engine.
+/// Reports where an engine's treatment of a field differs from its row.
 fn of_row(
     engine: &str,
     field: &str,
     row: &Row,
     leaves: &[&String],
-    judge: &Judge,
+    checker: &Checker,
     specs: &[Value],
 ) -> Vec<String> {
     if let Some(Seen::Refused) = row.on(engine) {
         let have: Vec<&Value> = specs.iter().filter(|spec| !places(spec, field).is_empty()).collect();
-        let is_refused = !have.is_empty() && have.iter().all(|spec| judge.of(spec).is_none());
+        let is_refused = !have.is_empty() && have.iter().all(|spec| checker.of(spec).is_none());
         return if is_refused { Vec::new() } else { vec![format!("{field} is not refused")] };
     }
-    let known: Vec<Rc<Judged>> = specs.iter().filter_map(|spec| judge.of_field(spec, field)).collect();
+    let known: Vec<Rc<Checked>> = specs.iter().filter_map(|spec| checker.of_field(spec, field)).collect();
     let failure = |leaf: &&String| {
-        let having: Vec<&Judged> =
+        let having: Vec<&Checked> =
             known.iter().map(|one| &**one).filter(|one| !places(&one.spec, leaf).is_empty()).collect();
         let failure = match row.on(engine)? {
             _ if having.is_empty() => Some("no object has it".to_owned()),
@@ -108,30 +108,31 @@ fn of_row(
     leaves.iter().filter_map(failure).collect()
 }
 
-/// A place of which it is not told that it has no effect. What is `false` asks for none.
-fn unnamed(code: &str, field: &str, above: bool, having: &[&Judged]) -> Option<String> {
+/// A path that lacks the expected diagnostic. A value of `false` needs none.
+fn unnamed(code: &str, field: &str, above: bool, having: &[&Checked]) -> Option<String> {
     having.iter().find_map(|one| {
-        let is_told = |place: &String| {
-            one.told
-                .iter()
-                .any(|(told, path)| told == code && below(place, path) && (above != (place == path)))
+        let is_reported = |place: &String| {
+            one.diagnostics.iter().any(|(diagnostics, path)| {
+                diagnostics == code && below(place, path) && (above != (place == path))
+            })
         };
         let mut asking = found(&one.spec, field).into_iter().filter(|(_, value)| **value != false);
-        let (place, _) = asking.find(|(place, _)| !is_told(place))?;
-        Some(format!("{place} is not told as {code}, but {:?}", one.told))
+        let (place, _) = asking.find(|(place, _)| !is_reported(place))?;
+        Some(format!("{place} is not told as {code}, but {:?}", one.diagnostics))
     })
 }
 
-/// What says of a field with an effect that it has none; or that no object is taken which has it, so that nothing would.
-fn contradicted(field: &str, leaf: &str, having: &[&Judged]) -> Option<String> {
-    let taken: Vec<&&Judged> = having.iter().filter(|one| !one.is_refused()).collect();
+/// Reports a diagnostic that says a supported field has no effect, or that no valid object has the field.
+fn contradicted(field: &str, leaf: &str, having: &[&Checked]) -> Option<String> {
+    let taken: Vec<&&Checked> = having.iter().filter(|one| !one.is_refused()).collect();
     if taken.is_empty() {
         return Some(format!(
             "no object with it is taken, but {:?}",
-            having.iter().map(|one| &one.told).collect::<Vec<_>>()
+            having.iter().map(|one| &one.diagnostics).collect::<Vec<_>>()
         ));
     }
-    let told = taken.iter().flat_map(|one| one.without_effect());
-    let told = told.filter(|(_, path)| below(field, &schema_path(path)) || below(leaf, &schema_path(path)));
-    told.map(|(code, path)| format!("{code} is told at {path}")).next()
+    let diagnostics = taken.iter().flat_map(|one| one.without_effect());
+    let diagnostics =
+        diagnostics.filter(|(_, path)| below(field, &schema_path(path)) || below(leaf, &schema_path(path)));
+    diagnostics.map(|(code, path)| format!("{code} is told at {path}")).next()
 }

@@ -1,7 +1,8 @@
-//! The Gateway API's own examples, each with the verdict that the specification gives it.
+//! The Gateway API's own examples, each with the status that the specification requires.
 //!
 //! `examples.yaml` lists every file of the module's `examples/` folder, alone or with those it is meant to be
-//! applied with. Classes that a file leaves to the cluster are another vendor's, as from files any class is ours.
+//! applied with. A class that a file does not define is created with another vendor's controllerName, since from
+//! files every class is managed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,9 +15,9 @@ use serde_json::{Value, json};
 
 use crate::{expect, invariants};
 
-/// Every example is let in and gets the specification's verdict; what has no parent in its file gets none.
+/// Every example is admitted and gets the specified status. A route without a parent in its file gets none.
 #[test]
-fn every_example_has_its_verdict() {
+fn every_example_has_its_specified_status() {
     let Some(folder) = examples() else { return };
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/examples.yaml");
     let entries: Vec<Value> = serde_saphyr::from_multiple(&std::fs::read_to_string(table).unwrap()).unwrap();
@@ -92,7 +93,7 @@ fn missing_classes(store: &Store) -> Vec<Change> {
     missing.map(|name| Change::Put(class(name).unwrap())).collect()
 }
 
-/// Statuses that the table does not name; classes are named by none, and a route without parents of ours has none.
+/// Statuses that the table does not list. It lists no classes, and a route without managed parents has no status.
 fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
     let named: BTreeSet<ObjectKey> = expected
         .as_object()
@@ -113,7 +114,7 @@ fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
     said.map(|(key, status)| format!("{key} is not in the table: {status:?}")).collect()
 }
 
-/// The folder of examples; nothing without Go.
+/// The folder of examples. `None` if Go is not installed.
 fn examples() -> Option<PathBuf> {
     portcullis_golang::is_usable().then(|| GATEWAY_API.folder().unwrap().join("examples"))
 }

@@ -1,4 +1,4 @@
-//! What cases expect, compared with what was resolved.
+//! Compares a case's expectations with the resolution.
 
 use portcullis_api::gateway::GatewayStatusAddress;
 use portcullis_api::listener::ListenerStatus;
@@ -39,7 +39,7 @@ pub(crate) fn difference(one: &Resolved, other: &Resolved) -> Option<String> {
         .then(|| format!("endpoints: {:?} and {:?}", one.endpoints, other.endpoints))
 }
 
-/// What of an expectation does not hold.
+/// Returns the expectations that fail.
 pub(crate) fn check(expect: &Value, resolved: &Resolved) -> Vec<String> {
     let mut failures = Vec::new();
     for (name, expected) in expect.as_object().into_iter().flatten() {
@@ -118,7 +118,7 @@ fn said(name: &str, mut fields: Map<String, Value>, status: &Status, failures: &
     }
 }
 
-/// An address of a Gateway, and for whom it is where that is told.
+/// An address of a Gateway, with its routability if it has one.
 fn shown(address: &GatewayStatusAddress) -> String {
     match address.routability.as_deref().unwrap_or_default() {
         "" => address.value.to_string(),

@@ -1,4 +1,4 @@
-//! Objects as cases write them, filled in to what an API server would hold.
+//! Expands the short form of objects in cases to what an API server would store.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use portcullis_store::{
 use portcullis_testkit::CertificateBuilder;
 use serde_json::{Map, Value, json};
 
-/// The class of every Gateway that names none, and the address of every Gateway that asks for none.
+/// The default class and the default address of Gateways.
 pub(crate) fn defaults() -> Vec<Change> {
     let class = json!({"GatewayClass": "portcullis"});
     let mut changes: Vec<Change> = objects(&class).unwrap().into_iter().map(Change::Put).collect();
@@ -20,7 +20,7 @@ pub(crate) fn defaults() -> Vec<Change> {
     changes
 }
 
-/// What a step's objects, removals and reports change.
+/// The store changes for a step's objects, removals and reports.
 pub(crate) fn changes(given: &Value, reports: &Value, remove: &[String]) -> Result<Vec<Change>, String> {
     let mut changes = Vec::new();
     for key in remove {
@@ -271,7 +271,7 @@ fn slice(service: &ObjectKey, endpoints: &Value) -> Value {
     })
 }
 
-/// A self-signed certificate and its key, the same for the same names; `until` a date it is valid.
+/// A self-signed certificate, valid until `until`, and its key. The same names give the same certificate.
 fn certificate(names: &str, until: Option<&str>) -> (String, String) {
     static MADE: OnceLock<Mutex<BTreeMap<String, (String, String)>>> = OnceLock::new();
     let mut made = MADE.get_or_init(Mutex::default).lock().unwrap();

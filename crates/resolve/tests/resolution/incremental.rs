@@ -1,4 +1,4 @@
-//! An updated resolution is a fresh one, after any edit.
+//! After any edit, an incremental update equals a full resolution.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use crate::agreement;
 use crate::reached::Reached;
 use crate::universe::{self, Edit};
 
-/// Sequences of edits, and edits in each, unless `RESOLVE_RUNS` asks for more sequences.
+/// The number of edit sequences and their length. `RESOLVE_RUNS` overrides the number.
 const RUNS: u32 = 240;
 const EDITS: usize = 40;
 
-/// [`Resolver::update`] gives what [`resolve`] gives afresh: model, statuses and findings, and the same allocation
-/// for a model that is the same. Every cause, condition and tie-break is reached on the way.
+/// [`Resolver::update`] gives the same model, statuses and findings as [`resolve`], and keeps the allocation of an
+/// unchanged model. The edits reach every cause, condition and tie-break.
 #[test]
 fn an_update_is_a_rebuild() {
     let runs = std::env::var("RESOLVE_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS);
@@ -50,7 +50,7 @@ fn an_update_is_a_rebuild() {
     assert!(missed.is_empty(), "never reached: {missed:?}");
 }
 
-/// The engine for a cluster, where backends may not be anywhere.
+/// The engine for a cluster, where some backend addresses are blocked.
 fn cluster() -> Engine {
     Engine::native_in_cluster(UpstreamScope::Network { allowed: [].into(), unix: false })
 }
@@ -59,12 +59,12 @@ fn describe(edits: &[Edit]) -> String {
     edits.iter().map(|edit| format!("  {edit}")).collect::<Vec<_>>().join("\n")
 }
 
-/// The causes by code, for the count.
+/// The causes by code, for coverage counting.
 pub(crate) fn causes() -> BTreeMap<&'static str, &'static str> {
     CAUSES.iter().map(|cause| (cause.rule.code, cause.rule.summary)).collect()
 }
 
-/// An edit that puts what is there already changes nothing.
+/// Applying an unchanged object changes nothing.
 #[test]
 fn equal_input_is_equal_output() {
     let engine = Engine::native_from_files();

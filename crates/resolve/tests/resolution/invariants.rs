@@ -1,4 +1,4 @@
-//! What holds of every status, whatever the case is about.
+//! Invariants that every status must satisfy, in every case.
 
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{Condition, ConditionStatus};
@@ -6,17 +6,16 @@ use portcullis_model::{HostPattern, Listener, ListenerProtocol};
 use portcullis_resolve::{Resolved, Status};
 use portcullis_store::Store;
 
-/// Sources: the field documentation of the conditions: each listener always carries Accepted, Programmed and
-/// ResolvedRefs, each parent of a route Accepted and ResolvedRefs; `observedGeneration` is the object's generation
-/// in all conditions; a type occurs once. Messages are one line, for
-/// tables and logs print them.
+/// Sources: the field documentation of the conditions. Each listener has Accepted, Programmed and ResolvedRefs, and
+/// each parent of a route has Accepted and ResolvedRefs. `observedGeneration` is the object's generation in all
+/// conditions, and each type occurs once. Messages are one line, because tables and logs print them.
 pub(crate) fn broken(resolved: &Resolved, store: &Store) -> Vec<String> {
     let mut broken = Vec::new();
     for (key, status) in &resolved.statuses {
         let generation = store.get(key).and_then(|object| object.metadata().generation).unwrap_or(1);
         for (part, conditions, always) in parts(status) {
             let mut say = |what: String| broken.push(format!("{key} {part}: {what}"));
-            // What is rejected or not enforced has no references that were resolved.
+            // Rejected and unenforced objects have no ResolvedRefs.
             let is_judged = store.get(key).is_some() && !key.kind.is_envoy_gateway_policy();
             for condition_type in always.iter().filter(|name| is_judged || **name == "Accepted") {
                 if !conditions.iter().any(|found| found.condition_type.as_str() == *condition_type) {
@@ -41,8 +40,8 @@ pub(crate) fn broken(resolved: &Resolved, store: &Store) -> Vec<String> {
     broken
 }
 
-/// Gateway.spec.listeners, "Distinct Listeners": an engine never gets two listeners of a port between which it could
-/// not choose by server name or Host, nor a protocol without either beside another.
+/// Gateway.spec.listeners, "Distinct Listeners": an engine can always distinguish a port's listeners by SNI or
+/// Host, and a protocol that has neither never shares a port.
 fn indistinct(resolved: &Resolved) -> Vec<String> {
     let mut broken = Vec::new();
     let fleets = resolved.model.fleets.values().flat_map(|ports| ports.iter());
@@ -56,7 +55,7 @@ fn indistinct(resolved: &Resolved) -> Vec<String> {
     broken
 }
 
-/// By what a listener is chosen from those of its port.
+/// What distinguishes a listener from the others on its port.
 #[derive(PartialEq)]
 enum Chosen<'a> {
     ByHost(&'a HostPattern),
@@ -144,7 +143,7 @@ fn more_programmed_than_accepted(status: &Status) -> Option<String> {
     both.map(|listener| format!("{} is programmed and not accepted", listener.name))
 }
 
-/// Nothing is said of what is not there.
+/// Objects that do not exist have no status or diagnostics.
 fn unknown(resolved: &Resolved, store: &Store) -> Vec<String> {
     let said: Vec<&ObjectKey> = resolved.statuses.keys().chain(resolved.diagnostics.keys()).collect();
     let gone = said.into_iter().filter(|key| store.get(key).is_none() && store.refused(key).is_none());

@@ -1,4 +1,5 @@
-//! The budget for regular expressions: who is over it, what becomes of their requests, and that updates equal rebuilds.
+//! The memory budget for regular expressions: which routes exceed it, what their requests get, and that updates
+//! equal rebuilds.
 
 use portcullis_api::ObjectKey;
 use portcullis_model::Pattern;

@@ -1,4 +1,4 @@
-//! What a property test has reached, so that a rule that it never tries is seen.
+//! Coverage of a property test, so that a rule which it never exercises is noticed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ pub(crate) struct Reached {
     counts: BTreeMap<String, usize>,
 }
 
-/// Conditions that a resolution can give, beside those of causes: what is True or Unknown.
+/// The True and Unknown conditions, which no cause covers.
 const CONDITIONS: [&str; 17] = [
     "GatewayClass Accepted=True/Accepted",
     "Gateway Accepted=True/Accepted",
@@ -36,7 +36,7 @@ const CONDITIONS: [&str; 17] = [
     "route PartiallyInvalid=True/UnsupportedValue",
 ];
 
-/// What decides who stays, where listeners conflict.
+/// The tie-breaks between conflicting listeners.
 const TIE_BREAKS: [&str; 4] = [
     "tie-break: a ListenerSet by age",
     "tie-break: a ListenerSet by name",
@@ -121,7 +121,8 @@ impl Reached {
 
     /// What was expected and never seen.
     pub(crate) fn missed(&self) -> Vec<String> {
-        // The budget for regular expressions takes hundreds of them to reach: `pattern_budget` has its own property.
+        // It takes hundreds of regular expressions to reach their budget, so `pattern_budget` has its own property
+        // test.
         let causes = causes()
             .into_iter()
             .filter(|(code, _)| *code != "PC0422")

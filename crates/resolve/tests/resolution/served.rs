@@ -1,4 +1,4 @@
-//! What cases expect to be served, compared with the model.
+//! Compares a case's expected model with the resolved one.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use serde_json::{Map, Value, json};
 use super::expect::same;
 use super::tuned;
 
-/// Parts of which cases name only what they are about.
+/// The parts of the model of which cases list only some entries.
 const NAMED: [&str; 3] = ["options", "tuning", "backend options"];
 
-/// What of an expected model does not hold.
+/// Reports the expectations about the model that fail.
 pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>) {
     for (part, expected) in expected.as_object().into_iter().flatten() {
         let found = match part.as_str() {
@@ -49,7 +49,7 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
     }
 }
 
-/// What of the found is named in the expected.
+/// Restricts the actual value to the keys of the expected one.
 fn named(expected: &Value, found: &Value) -> Value {
     match (expected, found) {
         (Value::Object(expected), Value::Object(found)) => {
@@ -61,7 +61,7 @@ fn named(expected: &Value, found: &Value) -> Value {
     }
 }
 
-/// `Kind/name: {IP:port: …}`, as of a machine.
+/// `Kind/name: {IP:port: …}`, in the same form as for a machine.
 fn fleets(model: &Model) -> Map<String, Value> {
     let fleets = model.fleets.iter();
     fleets.map(|(fleet, bound)| (fleet.to_string().replace("/default/", "/"), ports(bound).into())).collect()
@@ -106,7 +106,7 @@ fn rules(model: &Model) -> Map<String, Value> {
     by_route(model, |route| route.rules.iter().map(|rule| action(&rule.action)).collect())
 }
 
-/// `owner/listener: {route: what its backends get}`, below HTTP, written as in [`rules`].
+/// `owner/listener: {route: what its backends get}` for L4 routes, written as in [`rules`].
 fn shares(model: &Model) -> Map<String, Value> {
     let mut shares = Map::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
@@ -298,7 +298,7 @@ fn certificates(model: &Model) -> Map<String, Value> {
     })
 }
 
-/// `owner/listener: [mode, authority…]` of the listeners that are guarded.
+/// `owner/listener: [mode, CA…]` of the listeners that validate client certificates.
 fn clients(model: &Model) -> Map<String, Value> {
     let mut told = by_server(model, |server| {
         server.clients.as_ref().map_or(Value::Null, |clients| {
@@ -310,7 +310,7 @@ fn clients(model: &Model) -> Map<String, Value> {
     told
 }
 
-/// `owner/listener: Secret` of the listeners that show one to backends.
+/// `owner/listener: Secret` of the listeners that present a client certificate to backends.
 fn client_certificates(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let told = listeners.filter_map(|listener| {
@@ -385,8 +385,8 @@ fn action(action: &Action) -> String {
     }
 }
 
-/// `name:port: [server name…, expected name…, "from" who is trusted…, "offering" what…, "showing" what]` of the backends
-/// to which TLS is spoken; the server names of endpoints are `name at address`.
+/// `name:port: [server name…, expected name…, "from" trusted CAs…, "offering" ALPN…, "showing" client certificate]`
+/// of the TLS backends. Per-endpoint server names are `name at address`.
 fn upstream_tls(model: &Model) -> Map<String, Value> {
     let clusters = model.clusters.values().filter_map(|cluster| Some((cluster, cluster.tls.as_ref()?)));
     let told = clusters.map(|(cluster, tls)| {
@@ -421,7 +421,7 @@ pub(super) fn named_backend(key: &EndpointsKey) -> String {
     }
 }
 
-/// `name:port: [address…]`, with what else is to be known of them.
+/// `name:port: [address…]`, with their state and hints.
 fn endpoints(model: &Model) -> Map<String, Value> {
     let endpoints = model.endpoints.iter().map(|(key, endpoints)| {
         (named_backend(key), endpoints.endpoints.iter().map(endpoint).collect::<Vec<_>>().into())

@@ -1,4 +1,4 @@
-//! What is equal is one allocation: engines go by that, and memory depends on it.
+//! Equal values share one allocation. Engines detect changes that way, and it saves memory.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ fn put(object: &Value) -> Vec<Change> {
 }
 
 #[test]
-fn a_rule_stays_itself_when_its_neighbour_is_edited() {
+fn a_rule_keeps_its_allocation_when_another_is_edited() {
     let (mut store, mut resolver) = beginning();
     let [old, new] = ["/old", "/new"].map(|edited| {
         let rules = [edited, "/same"].map(|path| json!({"matches": [{"path": {"value": path}}]}));
@@ -40,7 +40,7 @@ fn a_rule_stays_itself_when_its_neighbour_is_edited() {
 }
 
 #[test]
-fn routes_that_come_together_share_equal_statuses() {
+fn routes_added_together_share_equal_statuses() {
     const PARENTS: usize = 30;
     let (mut store, mut resolver) = beginning();
     let changes = store.apply((0..4 * PARENTS).flat_map(|number| {

@@ -1,11 +1,12 @@
-//! What cases expect of access logs, of Envoys alone, and of TLS to backends, compared with the model.
+//! Compares a case's expected access logs, proxy options and backend TLS with the model.
 
 use portcullis_model::{LogFormat, LogService, LogServiceKind, Model};
 use serde_json::{Map, Value, json};
 
 use super::served::{listener_name, named_backend};
 
-/// `owner/listener: {filterOrder, statistics, tracing, requestId}`, as the model is shown; those that are tuned.
+/// `owner/listener: {filterOrder, statistics, tracing, requestId}` as the model serialises them, for listeners with
+/// non-default options.
 pub(super) fn tuning(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let tuned = listeners.filter(|listener| !listener.tuning.is_usual());

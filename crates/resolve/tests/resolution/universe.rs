@@ -1,7 +1,7 @@
 //! A small universe of objects, and random edits of it.
 //!
-//! An edit is an object's name and a list of picks; a picked 0, or a missing pick, is the plainest choice, so that a
-//! failure shrinks to plain objects.
+//! An edit is an object's name and a list of picks. A pick of 0, or a missing one, selects the simplest option, so
+//! that a failure shrinks to simple objects.
 
 mod gateways;
 mod others;
@@ -19,18 +19,18 @@ use super::given;
 /// One edit.
 #[derive(Clone, Debug)]
 pub(crate) struct Edit {
-    /// A place among the subjects, counted round.
+    /// An index into the subjects, modulo their number.
     pub(crate) subject: usize,
     pub(crate) picks: Vec<u8>,
 }
 
-/// Picks, used up one by one.
+/// Random choices, consumed one by one.
 pub(crate) struct Picks<'a> {
     left: std::slice::Iter<'a, u8>,
 }
 
 impl Picks<'_> {
-    /// One of the options; the first where picks have run out.
+    /// One of the options, or the first if no picks are left.
     pub(crate) fn of<'o, T>(&mut self, options: &'o [T]) -> &'o T {
         let pick = usize::from(self.left.next().copied().unwrap_or(0));
         &options[pick % options.len()]
@@ -43,13 +43,13 @@ impl Picks<'_> {
         options.swap_remove(pick % options.len())
     }
 
-    /// Whether this time, which is so once in `odds`.
+    /// True once in `odds` times.
     pub(crate) fn chance(&mut self, odds: u8) -> bool {
         self.left.next().is_some_and(|pick| *pick % odds == odds - 1)
     }
 }
 
-/// What an edit is about: an object, how to make one, and how often it is chosen.
+/// The subject of an edit: an object, its generator and its weight.
 struct Subject {
     key: &'static str,
     make: fn(&'static str, &mut Picks<'_>) -> Value,
@@ -106,7 +106,7 @@ pub(crate) fn edit() -> impl Strategy<Value = Edit> {
         .prop_map(|(subject, picks)| Edit { subject, picks })
 }
 
-/// A Gateway with HTTP and HTTPS, a ListenerSet, routes, and where they lead.
+/// A Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.
 pub(crate) fn beginning() -> Vec<Change> {
     let mut changes = given::defaults();
     let plain = [
@@ -134,7 +134,7 @@ impl Edit {
         &SUBJECTS[self.subject % SUBJECTS.len()]
     }
 
-    /// What the edit says, in the short form of the cases; nothing if it removes the object.
+    /// The edit in the short form of the cases. `None` if it removes the object.
     fn says(&self) -> Option<Value> {
         let subject = self.subject();
         let mut picks = Picks { left: self.picks.iter() };
@@ -142,7 +142,7 @@ impl Edit {
         (!removed).then(|| (subject.make)(name(subject.key), &mut picks))
     }
 
-    /// The changes; nothing where admission would refuse them.
+    /// The store changes. `None` if admission would reject them.
     pub(crate) fn changes(&self) -> Option<Vec<Change>> {
         match self.says() {
             None => given::changes(&Value::Null, &Value::Null, &[self.subject().key.to_owned()]).ok(),

@@ -1,5 +1,5 @@
-//! What resolution makes survives the way to a proxy of ours: written as resources and put together again, it is the same
-//! model, keys included, and what did not change is the same allocation.
+//! A model survives the round trip to a remote native proxy. Encoded as resources and decoded again it is equal,
+//! including private keys, and unchanged parts keep their allocations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use portcullis_model::{Certificate, Cluster, Model, Origin, Trust};
 use portcullis_xds::ResourceType;
 use portcullis_xds::native::{Assembly, NativeTranslator, Received};
 
-/// The proxies of every fleet, and those that are of none.
+/// The proxies of each fleet, and those outside any fleet.
 #[derive(Default)]
 pub(crate) struct Wire(BTreeMap<Option<Origin>, Proxy>);
 
@@ -24,7 +24,7 @@ struct Proxy {
 }
 
 impl Wire {
-    /// What does not survive.
+    /// Reports what the round trip lost.
     pub(crate) fn broken(&mut self, model: &Arc<Model>) -> Vec<String> {
         let here = Model { fleets: Arc::default(), ..(**model).clone() };
         let fleets =
@@ -79,7 +79,7 @@ impl Proxy {
         }
     }
 
-    /// Parts that were the same allocation in the models, and are none in what was put together.
+    /// Parts that the two models shared but that the decoded ones do not.
     fn moved(&self, model: &Model, assembled: &Model) -> Vec<String> {
         let mut moved = Vec::new();
         for (address, port) in &model.ports {
@@ -99,7 +99,7 @@ impl Proxy {
     }
 }
 
-/// What is led to is as it was, and everything that is led to is there.
+/// Every referenced cluster is present and unchanged.
 fn upstreams(model: &Model, assembled: &Model) -> Vec<String> {
     let mut broken = Vec::new();
     for (key, cluster) in assembled.clusters.iter() {
@@ -136,9 +136,9 @@ fn keys(model: &Model) -> BTreeMap<Origin, Vec<u8>> {
     served.map(key).collect()
 }
 
-/// Authorities are those of the same objects.
+/// CA bundles keep their origins.
 #[test]
-fn authorities_keep_the_objects_that_they_are_of() {
+fn ca_bundles_keep_their_origins() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases/backend_tls.yaml");
     let cases = crate::case::Case::read_all(&std::fs::read_to_string(folder).unwrap()).unwrap();
     let mut seen = 0;

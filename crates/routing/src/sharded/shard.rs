@@ -1,15 +1,15 @@
 //! A small hash table in one allocation, by linear probing.
 //!
-//! Between two requests the kernel pushes large tables out of the processor's cache. A lookup here waits for memory once; in
-//! a general table behind an `Arc` it waits three times, for head, control bytes and value.
+//! Between two requests, the kernel's work evicts large tables from the CPU cache. A lookup here has one cache
+//! miss. A general-purpose table behind an `Arc` has three: the header, the control bytes and the value.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
 
 use crate::keyed::Keyed;
 
-/// Values with their hashes. The slots are a power of two, and a quarter at least are free; no free one lies between a value
-/// and the slot that its hash names.
+/// Values with their hashes. The number of slots is a power of two, and at least a quarter are free. There is no
+/// free slot between a value and its home slot.
 pub(super) struct Shard<V> {
     slots: Arc<[Option<(u32, V)>]>,
     len: usize,
@@ -54,7 +54,7 @@ impl<V: Keyed + Clone> Shard<V> {
         let slots = Arc::make_mut(&mut self.slots);
         let (_, removed) = slots.get_mut(at)?.take()?;
         self.len -= 1;
-        // Those behind it move up if they have passed the gap on the way to their slots.
+        // Backward-shift deletion: move up each following value whose probe sequence passes the gap.
         let (mut gap, mask) = (at, slots.len() - 1);
         for behind in probes(at + 1, slots.len()) {
             let Some(Some((hash, _))) = slots.get(behind) else { break };
@@ -81,7 +81,7 @@ impl<V: Keyed + Clone> Shard<V> {
     }
 }
 
-/// Every slot once, from one on.
+/// The probe sequence: every slot once, starting at `from`.
 fn probes(from: usize, slots: usize) -> impl Iterator<Item = usize> {
     (0..slots).map(move |step| from.wrapping_add(step) & (slots - 1))
 }

@@ -1,4 +1,4 @@
-//! What a table says of a request, compared with what the oracle says.
+//! Compares a table's results with the oracle's.
 
 use portcullis_model::{HeaderName, HeaderValue, RuleId};
 use portcullis_routing::{Criterion, ListenerTable, Matched, Request, Traced, Tried, Verdict};
@@ -6,7 +6,7 @@ use portcullis_routing::{Criterion, ListenerTable, Matched, Request, Traced, Tri
 use super::build::headers;
 use super::oracle::{self, Asked, Id, Rank};
 
-/// The lookup's answer is the oracle's, and so is every verdict of the trace.
+/// The lookup's result and every verdict of the trace agree with the oracle.
 pub(crate) fn assert_agreement(table: &ListenerTable<()>, asked: &Asked) {
     let ranked = oracle::ranked(table.listener(), asked);
     let expected = ranked.iter().find(|(_, fits)| *fits).map(|(rank, _)| rank.id());
@@ -14,7 +14,7 @@ pub(crate) fn assert_agreement(table: &ListenerTable<()>, asked: &Asked) {
     assert_eq!(verdicts(table, asked), (expected, expected_verdicts(&ranked)), "{asked:?}");
 }
 
-/// A verdict without what did not match: the oracle knows whether, not what.
+/// A verdict without the failed predicate, which the oracle does not report.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Kind {
     Won,

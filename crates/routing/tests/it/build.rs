@@ -1,4 +1,4 @@
-//! Models and requests in few words.
+//! Shorthand for building models and requests.
 
 use std::sync::Arc;
 
@@ -132,7 +132,7 @@ pub(crate) fn with_request<R>(
     act(&Request::new(&host, &path, query, method, &headers(fields)[..]))
 }
 
-/// Which rule takes a request, as `route rule.match`.
+/// The rule that a request matches, as `route rule.match`.
 pub(crate) fn ask_with(listener: &Arc<Listener>, line: &str, fields: &[(&str, &str)]) -> Option<String> {
     let table = table(listener);
     with_request(line, fields, |request| {
@@ -147,7 +147,7 @@ pub(crate) fn ask(listener: &Arc<Listener>, line: &str) -> Option<String> {
     ask_with(listener, line, &[])
 }
 
-/// What a trace says of each match, as `route rule.match verdict`.
+/// The outcome of each match in a trace, as `route rule.match verdict`.
 pub(crate) fn trace(listener: &Arc<Listener>, line: &str, fields: &[(&str, &str)]) -> Vec<String> {
     let table = table(listener);
     let show = |traced: Traced<'_, ()>| {

@@ -1,4 +1,4 @@
-//! GRPCRoutes: GRPCRouteRule.matches, and which of them and the HTTPRoutes a request meets.
+//! GRPCRoutes: GRPCRouteRule.matches, and their precedence over HTTPRoutes.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::build::{
 use crate::generate::cases;
 use crate::oracle;
 
-/// Empty names are any; `~` before one makes it a regular expression.
+/// An empty name matches anything. A leading `~` makes it a regular expression.
 fn call(service: &str, method: &str) -> Match {
     let name = |name: &str| (!name.is_empty()).then(|| value(name));
     let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
@@ -30,12 +30,12 @@ fn listener(http: Vec<Route>, grpc: Vec<Route>) -> Arc<Listener> {
 
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 
-/// Which rule takes a call, as `route rule.match`.
+/// The rule that a call matches, as `route rule.match`.
 fn ask(listener: &Arc<Listener>, path: &str) -> Option<String> {
     ask_with(listener, &format!("POST h{path}"), &[GRPC])
 }
 
-/// Each rule of a list takes the call; the one that has to win is last.
+/// Every rule in the list matches the call, and the last must win.
 fn wins(matches: Vec<Match>, path: &str) {
     let last = matches.len() - 1;
     let route = route("r", &[], matches.into_iter().map(|one| vec![one]).collect());
@@ -52,14 +52,14 @@ fn service_then_method_then_headers() {
 }
 
 #[test]
-fn a_call_that_no_rule_takes_meets_none() {
+fn a_call_may_match_no_rule() {
     let listener = listener(vec![], vec![route("r", &[], vec![vec![call("a.C", "Get")]])]);
     for path in ["/a.C/Put", "/a.D/Get", "/a.C", "/a.C/Get/x", "/"] {
         assert_eq!(ask(&listener, path), None, "{path}");
     }
 }
 
-/// GRPCMethodMatch, type Exact: the whole name, of service and method, and no name that only begins or ends alike.
+/// GRPCMethodMatch, type Exact: service and method must match in full, not by prefix or suffix.
 #[test]
 fn names_are_compared_whole() {
     let only = |matched| listener(vec![], vec![route("r", &[], vec![vec![matched]])]);
@@ -78,7 +78,7 @@ fn names_are_compared_whole() {
     }
 }
 
-/// GRPCRouteMatch: what names no method takes every method, with the headers that it asks for.
+/// GRPCRouteMatch: a match without a method matches every method that has its headers.
 #[test]
 fn headers_alone_match_every_method() {
     let matched = call("", "").header("x-version", "2");
@@ -90,7 +90,7 @@ fn headers_alone_match_every_method() {
     }
 }
 
-/// They are never merged: calls try GRPCRoutes first, then HTTPRoutes; other requests see HTTPRoutes alone.
+/// The two kinds are never merged. Calls try GRPCRoutes first, then HTTPRoutes; other requests see only HTTPRoutes.
 #[test]
 fn calls_try_grpc_routes_before_http_routes() {
     let http = || route("http", &[], vec![vec![prefix("/a/Get").header("content-type", "~.*")]]);
@@ -129,7 +129,7 @@ struct Asked {
     x: Option<&'static str>,
 }
 
-/// The match that takes a call, by the oracle.
+/// The oracle's match for a call.
 fn best(listener: &Listener, asked: &Asked) -> Option<String> {
     let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
     let asked = oracle::Asked {
@@ -196,7 +196,7 @@ fn arb_call() -> impl Strategy<Value = Asked> {
 proptest! {
     #![proptest_config(cases(400))]
 
-    /// The table's answer is the oracle's, for any rules and any call; that of a successor, too.
+    /// The table agrees with the oracle for any rules and any call, also after an update.
     #[test]
     fn lookup_agrees_with_the_oracle(
         before in arb_routes(),

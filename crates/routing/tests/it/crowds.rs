@@ -1,4 +1,4 @@
-//! So many matches of one path, or regular expressions of one host, that they are no longer tried in turn.
+//! Enough matches on one path, or regular expressions on one host, that they are indexed and not scanned.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ proptest! {
     }
 }
 
-/// The headers of the last of a thousand tenants, which count how often they are looked at.
+/// The headers of the last of a thousand tenants. They count their reads.
 #[derive(Default)]
 struct Counting(Cell<usize>);
 

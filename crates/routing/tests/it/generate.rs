@@ -37,8 +37,8 @@ fn arb_path() -> impl Strategy<Value = String> {
         .prop_map(|path| path.replace("//", "/"))
 }
 
-/// A value, with this probability. Neither this nor anything else here is a union of strategies: each would take half
-/// of the bytes that a fuzzer gives instead of random ones.
+/// A value with this probability. No strategy here is a union, because each union would consume half of the bytes
+/// that a fuzzer supplies in place of random ones.
 fn sometimes<T: std::fmt::Debug>(
     probability: f64,
     value: impl Strategy<Value = T>,

@@ -5,7 +5,7 @@ use portcullis_model::Age;
 use crate::build::{aged_route, ask, exact, listener, listener_of, prefix, route};
 
 #[test]
-fn a_wildcard_takes_any_depth_and_not_its_own_name() {
+fn a_wildcard_matches_any_depth_but_not_its_own_name() {
     let listener = listener(vec![route("w", &["*.example.com"], vec![vec![prefix("/")]])]);
     assert_eq!(ask(&listener, "GET a.example.com/").as_deref(), Some("w 0.0"));
     assert_eq!(ask(&listener, "GET a.b.example.com/").as_deref(), Some("w 0.0"));
@@ -85,7 +85,7 @@ fn less_specific_hostnames_are_tried_when_no_rule_matches() {
 }
 
 #[test]
-fn an_address_is_no_hostname() {
+fn an_ip_address_matches_no_hostname() {
     let listener = listener(vec![
         route("named", &["1.2.3.4"], vec![vec![prefix("/")]]),
         route("any", &[], vec![vec![prefix("/any")]]),

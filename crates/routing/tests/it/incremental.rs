@@ -1,4 +1,4 @@
-//! A table that follows changes is the one that is built afresh.
+//! An incrementally updated table equals one built from scratch.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ fn two_listeners(routes: &[Vec<Arc<Route>>; 2]) -> Port {
 proptest! {
     #![proptest_config(cases(150))]
 
-    /// Listeners come, go, and take each other's hostnames, also while the other still has it.
+    /// Listeners are added and removed, and take over each other's hostnames, even while the other still has it.
     #[test]
     fn updated_ports_choose_the_first_listener_that_fits(versions in vec(vec((0..5_usize, 0..4_usize, 0..4_usize), 1..3), 1..20)) {
         let protocols = [ListenerProtocol::Http, ListenerProtocol::Https(None), ListenerProtocol::TlsPassthrough(vec![])];
@@ -142,9 +142,9 @@ fn a_change_compiles_what_it_touches() {
     assert_eq!(found(&after, "GET a.com/p1999").as_deref(), Some("r1999"));
 }
 
-/// What is compiled may depend on a listener's port and scheme: when these change, all is compiled anew.
+/// Compiled rules may depend on the listener's port and scheme, so changing either recompiles all of them.
 #[test]
-fn another_scheme_compiles_anew() {
+fn a_changed_scheme_recompiles() {
     let routes = vec![Arc::new(route("r", &[], vec![vec![prefix("/")]]))];
     let in_clear = port(vec![listener_of("l", ListenerProtocol::Http, "", routes.clone())]);
     let over_tls = port(vec![listener_of("l", ListenerProtocol::Https(None), "", routes)]);
@@ -157,9 +157,9 @@ fn another_scheme_compiles_anew() {
     assert_eq!(compiled, Some(Scheme::Https));
 }
 
-/// A listener keeps its table wherever in the port's list it stands.
+/// A listener keeps its table when its position in the port's list changes.
 #[test]
-fn a_moved_listener_is_not_compiled_anew() {
+fn a_reordered_listener_is_not_recompiled() {
     let listener = |name: &str, host: &str| {
         let routes = vec![Arc::new(route("r", &[], vec![vec![prefix("/")]]))];
         listener_of(name, ListenerProtocol::Http, host, routes)
@@ -171,9 +171,9 @@ fn a_moved_listener_is_not_compiled_anew() {
     assert!(Arc::ptr_eq(before.listeners()[1], after.listeners()[0]));
 }
 
-/// Redirects name the listener's port, so a listener that moves to another is compiled anew.
+/// Redirects use the listener's port, so a listener on a new port is recompiled.
 #[test]
-fn another_port_compiles_anew() {
+fn a_changed_port_recompiles() {
     let one = listener_of(
         "l",
         ListenerProtocol::Http,

@@ -16,7 +16,7 @@ use crate::generate::{arb_request, arb_routes, cases};
 proptest! {
     #![proptest_config(cases(400))]
 
-    /// The table's answer is the oracle's, for any rules and any request, and so is every verdict of its trace.
+    /// The table's result and every verdict in its trace agree with the oracle, for any rules and any request.
     #[test]
     fn lookup_agrees_with_the_oracle(routes in arb_routes(10), requests in vec(arb_request(), 20)) {
         let listener = listener_of("web", ListenerProtocol::Http, "", routes);
@@ -42,7 +42,7 @@ proptest! {
     }
 }
 
-/// The generator is worth its name: every decider and every outcome is met.
+/// The generator reaches every criterion and every outcome.
 #[test]
 fn the_generator_reaches_every_verdict() {
     let mut runner = TestRunner::deterministic();

@@ -1,5 +1,5 @@
-//! Which match takes a request, found in the plainest way: every match is compared, and the greatest of those
-//! that fit wins. Both engines are held to it over sockets too (`testing/e2e/tests/e2e/differential.rs`).
+//! A naive reference implementation: every match is evaluated, and the highest-ranked one that matches wins. Both
+//! engines are also checked against it over sockets (`testing/e2e/tests/e2e/differential.rs`).
 
 use std::cmp::Reverse;
 use std::net::IpAddr;
@@ -42,7 +42,7 @@ pub(crate) struct Rank {
     pub(crate) matched: Reverse<usize>,
 }
 
-/// A match: the route's namespace and name, its rule, the match's place in it.
+/// Identifies a match: the route's namespace and name, the rule's index and the match's index.
 pub(crate) type Id = ((String, String), usize, usize);
 
 impl Rank {
@@ -52,8 +52,8 @@ impl Rank {
     }
 }
 
-/// Every match under a hostname that takes the request's host, the greatest first, and whether it fits. A match
-/// under several such hostnames counts under the most specific.
+/// Every match under a hostname that matches the request's host, highest rank first, and whether it matches. A
+/// match under several such hostnames counts under the most specific.
 pub(crate) fn ranked(listener: &Listener, asked: &Asked) -> Vec<(Rank, bool)> {
     let mut all = Vec::new();
     for route in &listener.routes {
@@ -81,7 +81,7 @@ pub(crate) fn ranked(listener: &Listener, asked: &Asked) -> Vec<(Rank, bool)> {
     all
 }
 
-/// The match that takes a request.
+/// The winning match for a request.
 pub(crate) fn best(listener: &Listener, asked: &Asked) -> Option<Id> {
     ranked(listener, asked).into_iter().find(|(_, fits)| *fits).map(|(rank, _)| rank.id())
 }

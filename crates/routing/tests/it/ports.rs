@@ -1,4 +1,4 @@
-//! Which listener takes a connection and a request.
+//! Listener selection for connections and requests.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ fn name(table: Option<&Arc<ListenerTable<()>>>) -> Option<String> {
 
 /// GatewayHTTPListenerIsolation: the most specific listener of the port and scheme, alone.
 #[test]
-fn the_most_specific_listener_takes_a_host() {
+fn the_most_specific_listener_serves_a_host() {
     let table = table(
         &[("tls", "*.a.com")],
         &[("any", ""), ("wild", "*.a.com"), ("deep", "*.b.a.com"), ("exact", "x.a.com")],
@@ -38,7 +38,7 @@ fn the_most_specific_listener_takes_a_host() {
     assert_eq!(all.collect::<Vec<_>>(), ["exact", "wild", "any"]);
 }
 
-/// Certificates and redirects ask for the hostnames of one scheme; the other's are none of theirs.
+/// Certificates and redirects need the hostnames of one scheme only.
 #[test]
 fn hostnames_are_listed_by_scheme() {
     let table = table(&[("tls", "*.a.com"), ("any", "")], &[("clear", "b.com")]);

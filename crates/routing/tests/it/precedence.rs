@@ -4,7 +4,7 @@ use portcullis_model::Age;
 
 use crate::build::{With, aged_route, ask, ask_with, exact, listener, prefix, regex, route};
 
-/// Each rule of a list takes the request; the one that has to win is last.
+/// Every rule in the list matches the request, and the last must win.
 fn wins(rules: Vec<portcullis_model::Match>, line: &str, fields: &[(&str, &str)]) {
     let last = rules.len() - 1;
     let listener = listener(vec![route("r", &[], rules.into_iter().map(|one| vec![one]).collect())]);
@@ -52,7 +52,7 @@ fn method_then_headers_then_query() {
     );
 }
 
-/// A more specific path is before any number of predicates.
+/// A more specific path wins over any number of predicates.
 #[test]
 fn path_before_predicates() {
     wins(vec![prefix("/a").method("GET").header("x", "1"), prefix("/a/b")], "GET h/a/b", &[("x", "1")]);

@@ -1,4 +1,4 @@
-//! What a match asks of path, method, headers and query.
+//! Path, method, header and query matching.
 
 use crate::build::{With, ask, ask_with, exact, listener, prefix, regex, route};
 
@@ -53,9 +53,9 @@ fn patterns_match_the_whole_path() {
     assert!(takes(regex("/admin"), "GET h/x/../%61dmin", &[]));
 }
 
-/// `OPTIONS *` is below the root alone.
+/// `OPTIONS *` matches only the root prefix.
 #[test]
-fn an_asterisk_is_taken_by_the_root() {
+fn an_asterisk_matches_the_root_prefix() {
     let with_asterisk = |matched| {
         let listener = listener(vec![route("r", &[], vec![vec![matched]])]);
         let table = crate::build::table(&listener);
@@ -98,10 +98,10 @@ fn the_first_of_repeated_parameters_counts() {
     assert!(!takes(prefix("/").query("q", "2"), "GET h/?q=1&q=2", &[]));
 }
 
-/// HTTPURLRewriteFilter, ReplacePrefixMatch: what is replaced is the prefix without its trailing slash; nothing of
-/// exact paths and regular expressions is.
+/// HTTPURLRewriteFilter, ReplacePrefixMatch: the prefix is replaced without its trailing slash. Exact paths and
+/// regular expressions have no prefix.
 #[test]
-fn a_prefix_match_says_how_much_of_the_path_it_took() {
+fn a_prefix_match_reports_its_length() {
     let taken = |matched, path: &str| {
         let listener = listener(vec![route("r", &[], vec![vec![matched]])]);
         let table = crate::build::table(&listener);
@@ -134,10 +134,10 @@ fn failed_predicates_fall_back_to_less_specific_paths() {
     assert_eq!(ask(&listener, "GET h/a/b").as_deref(), Some("r 4.0"));
 }
 
-/// A preflight request is answered by the rule of the request that it announces: methods are compared with the one
-/// announced, and headers that it promises count as met, for their values are not known.
+/// A preflight request is routed like the request that it announces. The announced method is matched, and announced
+/// headers match any value, since theirs is unknown.
 #[test]
-fn an_announced_request_has_the_headers_that_it_promises() {
+fn announced_headers_match_any_value() {
     let none: &[(portcullis_model::HeaderName, portcullis_model::HeaderValue)] = &[];
     let takes = |matched, method, headers: &[u8]| {
         let listener = listener(vec![route("r", &[], vec![vec![matched]])]);

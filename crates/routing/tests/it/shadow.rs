@@ -1,4 +1,4 @@
-//! Shadowed matches: what lint says can never win.
+//! Shadowed matches, which lint reports as unreachable.
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ fn an_open_pattern_shadows_prefixes() {
 }
 
 #[test]
-fn an_open_pattern_with_predicates_shadows_what_asks_for_them_too() {
+fn an_open_pattern_with_predicates_shadows_matches_that_have_them_too() {
     let rules = vec![
         vec![regex("/.*").method("GET")],
         vec![prefix("/").method("GET").header("x", "1")],
@@ -64,7 +64,7 @@ fn an_open_pattern_with_predicates_shadows_what_asks_for_them_too() {
     assert_eq!(shadows(&listener(vec![route("r", &[], rules)])), ["r 1.0 by r 0.0"]);
 }
 
-/// A match is shadowed only if it is so under every hostname of its route that the listener takes.
+/// A match is shadowed only if it is shadowed under every hostname of its route that the listener serves.
 #[test]
 fn one_free_hostname_keeps_a_match_reachable() {
     let routes = || {
@@ -85,7 +85,7 @@ fn a_repeated_match_of_one_rule_is_no_finding() {
 proptest! {
     #![proptest_config(cases(250))]
 
-    /// No request's answer is a match that is said to be shadowed.
+    /// No request ever selects a match that is reported as shadowed.
     #[test]
     fn shadowed_matches_never_win(routes in arb_routes(12), requests in vec(arb_request(), 30)) {
         let listener = listener_of("web", ListenerProtocol::Http, "", routes);

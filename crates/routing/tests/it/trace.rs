@@ -1,4 +1,4 @@
-//! What a trace says of each match.
+//! The outcome of each match in a trace.
 
 use crate::build::{With, exact, listener, prefix, regex, route, trace};
 
@@ -35,7 +35,7 @@ fn a_trace_names_the_first_mismatch_and_the_decider() {
 }
 
 #[test]
-fn without_an_answer_all_are_unmatched() {
+fn without_a_result_all_are_unmatched() {
     let listener = listener(vec![route("r", &[], vec![vec![exact("/x")], vec![prefix("/y")]])]);
     assert_eq!(trace(&listener, "GET h/", &[]), ["r 0.0 Unmatched(Path)", "r 1.0 Unmatched(Path)"]);
 }

@@ -1,5 +1,4 @@
-//! What this crate's decoder makes of an input cut into pieces, in the terms of the reference; and when the two
-//! agree.
+//! Runs this crate's decoder on split input and compares its result with the reference's.
 
 use portcullis_http1::{ChunkDecoder, Piece};
 
@@ -32,8 +31,8 @@ pub(crate) fn decode_cut(input: &[u8], cuts: &[usize]) -> (Outcome, Vec<u8>) {
     (Outcome::Partial { data: data.clone() }, data)
 }
 
-/// Panics unless decoder and reference agree. The decoder may see earlier that a line is wrong than the reference,
-/// which waits for its end; then every end of that line must be wrong.
+/// Panics unless decoder and reference agree. The decoder may reject a line before the reference, which waits for
+/// its end. In that case every completion of the line must be invalid.
 pub(crate) fn assert_agreement(input: &[u8], cuts: &[usize]) {
     if names_other_forbidden_trailer(input) {
         return;

@@ -1,24 +1,24 @@
-//! A second reader of chunked bodies, written from RFC 9112 §7.1 for being obviously right: it sees the whole input
-//! at once and takes it apart line by line.
+//! A naive reference decoder for chunked bodies, written from RFC 9112 §7.1. It sees the whole input at once and
+//! parses it line by line.
 
-/// What a whole input is.
+/// The result for a whole input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// A body, its trailers as `name: value`, and how many bytes it took.
     Whole { data: Vec<u8>, trailers: Vec<(Vec<u8>, Vec<u8>)>, used: usize },
-    /// The beginning of a body; with the data in it.
+    /// An incomplete body, with its data so far.
     Partial { data: Vec<u8> },
-    /// No body begins like this.
+    /// Not a prefix of any valid body.
     Wrong,
 }
 
-/// The default limits, said again.
+/// A copy of the default limits.
 const EXTENSIONS: usize = 256;
 const TOTAL_EXTENSIONS: usize = 16 * 1024;
 const TRAILER_FIELDS: usize = 256;
 const TRAILER_BLOCK: usize = 64 * 1024;
 
-/// Fields that are no trailers, of those that the tests use.
+/// The forbidden trailers that the tests use.
 pub(crate) const DROPPED: [&str; 4] = ["content-length", "transfer-encoding", "host", "vary"];
 
 pub(crate) fn decode(input: &[u8]) -> Outcome {

@@ -1,4 +1,4 @@
-//! The table of fields in `docs/reference/envoy-proxy.md` says what the engines do.
+//! The table of fields in `docs/reference/envoy-proxy.md` matches the engines' capabilities.
 
 use portcullis_resolve::FieldEffect::{
     self, Always, ForFleets, ForPolicies, NotYet, OfProcess, OtherEngine, Takes,
@@ -7,24 +7,24 @@ use portcullis_resolve::FieldEffect::{
 use super::paths::below;
 use super::{engines, root};
 
-/// A row of the page: fields, and a word for each engine.
-struct Told {
+/// A row of the table: fields, and an entry for each engine.
+struct DocumentedRow {
     fields: Vec<String>,
     native: String,
     envoy: String,
 }
 
-fn told() -> Vec<Told> {
+fn documented_rows() -> Vec<DocumentedRow> {
     let page = std::fs::read_to_string(root().join("docs/reference/envoy-proxy.md")).unwrap();
     let rows = page.lines().skip_while(|line| !line.starts_with("| field of `spec`")).skip(2);
     let row = |line: &str| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        Told { fields: fields(cells[1]), native: cells[2].to_owned(), envoy: cells[3].to_owned() }
+        DocumentedRow { fields: fields(cells[1]), native: cells[2].to_owned(), envoy: cells[3].to_owned() }
     };
     rows.take_while(|line| line.starts_with('|')).map(row).collect()
 }
 
-/// The fields of a cell; those that begin with a dot are beside the first.
+/// The fields in a cell. Those that begin with a dot are siblings of the first.
 fn fields(cell: &str) -> Vec<String> {
     let names: Vec<&str> = cell.split('`').skip(1).step_by(2).collect();
     let beside = names[0].rsplit_once('.').map_or("", |(parent, _)| parent);
@@ -33,7 +33,7 @@ fn fields(cell: &str) -> Vec<String> {
     names.iter().map(whole).collect()
 }
 
-/// What the page may call what becomes of a field under `run` and in fleets.
+/// The entries that may describe a field with these effects under `run` and in fleets.
 fn words(run: FieldEffect, fleets: FieldEffect) -> &'static [&'static str] {
     match (run, fleets) {
         (Takes, _) | (OfProcess, OfProcess) => &["in effect"],
@@ -47,12 +47,12 @@ fn words(run: FieldEffect, fleets: FieldEffect) -> &'static [&'static str] {
 }
 
 #[test]
-fn the_page_of_fields_says_what_engines_do() {
-    let rows = told();
+fn the_documented_effects_match_the_engines() {
+    let rows = documented_rows();
     let engines = engines();
     let effects = |name: &str| {
-        let (_, judge) = engines.iter().find(|(engine, _)| *engine == name).unwrap();
-        judge.engine().capabilities.envoy_proxy.clone()
+        let (_, checker) = engines.iter().find(|(engine, _)| *engine == name).unwrap();
+        checker.engine().capabilities.envoy_proxy.clone()
     };
     let [native, native_fleets, envoy, envoy_fleets] =
         ["native", "native fleets", "envoy", "envoy fleets"].map(effects);
@@ -77,6 +77,6 @@ fn the_page_of_fields_says_what_engines_do() {
         .iter()
         .flat_map(|row| &row.fields)
         .filter(|named| !native.keys().any(|field| below(field, named)));
-    failures.extend(strange.map(|named| format!("{named} is no field that is told apart")));
+    failures.extend(strange.map(|named| format!("{named} is not a tracked field")));
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }

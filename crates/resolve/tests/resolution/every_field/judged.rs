@@ -1,4 +1,4 @@
-//! What is said of an EnvoyProxy that governs all there is.
+//! The diagnostics of an EnvoyProxy that applies to all Gateways.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,20 +18,20 @@ const WITHOUT_EFFECT: [&str; 5] = ["PC0350", "PC0351", "PC0352", "PC0353", "PC03
 const REFUSED: [&str; 2] = ["PC0350", "PC0358"];
 
 /// An engine, and the controllerName of its classes.
-pub(super) struct Judge {
+pub(super) struct Checker {
     engine: Engine,
     controller: &'static str,
     admission: Rc<Admission>,
-    /// By spec.
-    known: RefCell<BTreeMap<String, Option<Rc<Judged>>>>,
+    /// Cached results, by spec.
+    known: RefCell<BTreeMap<String, Option<Rc<Checked>>>>,
 }
 
-/// EnvoyProxies by spec: all engines are given the same ones.
+/// Admitted EnvoyProxies by spec, shared by all engines.
 #[derive(Default)]
 pub(super) struct Admission(RefCell<BTreeMap<String, Option<Vec<Object>>>>);
 
 impl Admission {
-    /// Nothing where it is refused.
+    /// `None` if admission rejects it.
     fn object(&self, spec: &Value) -> Option<Vec<Object>> {
         let mut proxy = spec.clone();
         proxy["EnvoyProxy"] = json!("p");
@@ -39,28 +39,28 @@ impl Admission {
     }
 }
 
-/// A spec, and what is said of it: codes, with the paths below `spec` that they are about.
-pub(super) struct Judged {
+/// A spec and its diagnostics, each as a code and a path below `spec`.
+pub(super) struct Checked {
     pub(super) spec: Value,
-    pub(super) told: Vec<(String, String)>,
+    pub(super) diagnostics: Vec<(String, String)>,
 }
 
-impl Judge {
-    pub(super) fn new(engine: Engine, controller: &'static str, admission: &Rc<Admission>) -> Judge {
-        Judge { engine, controller, admission: Rc::clone(admission), known: RefCell::default() }
+impl Checker {
+    pub(super) fn new(engine: Engine, controller: &'static str, admission: &Rc<Admission>) -> Checker {
+        Checker { engine, controller, admission: Rc::clone(admission), known: RefCell::default() }
     }
 
     pub(super) fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// Nothing where admission refuses it.
-    pub(super) fn of(&self, spec: &Value) -> Option<Rc<Judged>> {
+    /// `None` if admission rejects it.
+    pub(super) fn of(&self, spec: &Value) -> Option<Rc<Checked>> {
         let known = &mut self.known.borrow_mut();
         known.entry(spec.to_string()).or_insert_with(|| self.resolved(spec).map(Rc::new)).clone()
     }
 
-    fn resolved(&self, spec: &Value) -> Option<Judged> {
+    fn resolved(&self, spec: &Value) -> Option<Checked> {
         let proxy = self.admission.object(spec)?;
         let parameters = json!({"group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "namespace": "default", "name": "p"});
         let others = [
@@ -73,15 +73,15 @@ impl Judge {
         store.apply(others.iter().flat_map(|one| objects(one).unwrap()).map(Change::Put));
         let resolved = resolve(&store, &self.engine);
         let said = resolved.diagnostics.get(&key_of("EnvoyProxy/p").unwrap());
-        let told = said.iter().flat_map(|said| said.iter()).map(|said| {
+        let diagnostics = said.iter().flat_map(|said| said.iter()).map(|said| {
             let path = said.path.to_string();
             (said.rule.code.to_owned(), path.strip_prefix("spec.").unwrap_or(&path).to_owned())
         });
-        Some(Judged { spec: spec.clone(), told: told.collect() })
+        Some(Checked { spec: spec.clone(), diagnostics: diagnostics.collect() })
     }
 
-    /// The same of as little of a spec as has a field and is let in; nothing where there is none of it.
-    pub(super) fn of_field(&self, spec: &Value, field: &str) -> Option<Rc<Judged>> {
+    /// The diagnostics of the smallest admissible part of a spec that has the field. `None` if the spec lacks it.
+    pub(super) fn of_field(&self, spec: &Value, field: &str) -> Option<Rc<Checked>> {
         if places(spec, field).is_empty() {
             return None;
         }
@@ -91,7 +91,7 @@ impl Judge {
     }
 }
 
-/// A spec with nothing but what lies on a way into it, and what is no object or list beside that.
+/// Prunes a spec to the objects along a path and their scalar fields.
 fn pruned(spec: &Value, way: &[&str]) -> Option<Value> {
     let Some((name, rest)) = way.split_first() else { return Some(spec.clone()) };
     let mut kept = json!({ *name: pruned(spec.get(name)?, rest)? });
@@ -106,15 +106,15 @@ fn pruned(spec: &Value, way: &[&str]) -> Option<Value> {
     Some(kept)
 }
 
-impl Judged {
-    /// Whether it cannot be used: then nothing of it has an effect.
+impl Checked {
+    /// Whether it is invalid, so that none of it takes effect.
     pub(super) fn is_refused(&self) -> bool {
-        self.told.iter().any(|(code, _)| REFUSED.contains(&code.as_str()))
+        self.diagnostics.iter().any(|(code, _)| REFUSED.contains(&code.as_str()))
     }
 
-    /// What has no effect.
+    /// The diagnostics about fields without effect.
     pub(super) fn without_effect(&self) -> impl Iterator<Item = (&str, &str)> {
-        let told = self.told.iter().map(|(code, path)| (code.as_str(), path.as_str()));
-        told.filter(|(code, _)| WITHOUT_EFFECT.contains(code))
+        let diagnostics = self.diagnostics.iter().map(|(code, path)| (code.as_str(), path.as_str()));
+        diagnostics.filter(|(code, _)| WITHOUT_EFFECT.contains(code))
     }
 }

@@ -1,13 +1,13 @@
-//! Paths of schemas (`a.b[].c{}`), and the places in objects that they mean (`a.b[0].c.key`).
+//! Schema paths (`a.b[].c{}`) and the concrete field paths that match them (`a.b[0].c.key`).
 
 use serde_json::Value;
 
-/// Whether a path is another one, or lies below it.
+/// Whether a path equals another or is nested in it.
 pub(super) fn below(path: &str, other: &str) -> bool {
     path.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', '{']))
 }
 
-/// The last two names in a path; the last one twice, if there are no more.
+/// The last two names in a path. A single name is returned twice.
 pub(super) fn last_names(path: &str) -> (&str, &str) {
     let bare = |name: &'_ str| name.find(['[', '{']).unwrap_or(name.len());
     let mut names = path.rsplit('.').filter_map(|name| name.get(..bare(name)));
@@ -15,12 +15,12 @@ pub(super) fn last_names(path: &str) -> (&str, &str) {
     (names.next().unwrap_or(last), last)
 }
 
-/// Where in a spec something is that a path of its schema means.
+/// The concrete paths in a spec that match a schema path.
 pub(super) fn places(spec: &Value, path: &str) -> Vec<String> {
     found(spec, path).into_iter().map(|(place, _)| place).collect()
 }
 
-/// The same, with what is there.
+/// The same, with their values.
 pub(super) fn found<'v>(spec: &'v Value, path: &str) -> Vec<(String, &'v Value)> {
     let mut found = vec![(String::new(), spec)];
     for part in path.split('.') {
@@ -52,7 +52,7 @@ fn within<'v>(place: &str, value: &'v Value, is_list: bool) -> Vec<(String, &'v 
     }
 }
 
-/// The path of a schema that means a place above every map.
+/// The schema path of a concrete path that contains no map key.
 pub(super) fn schema_path(place: &str) -> String {
     let mut path = String::new();
     let mut is_index = false;
@@ -66,7 +66,7 @@ pub(super) fn schema_path(place: &str) -> String {
 }
 
 #[test]
-fn places_are_what_a_path_means() {
+fn finds_the_concrete_paths_of_a_schema_path() {
     let spec = serde_json::json!({"a": [{"b": {"x": 1, "y": 2}}, {"c": 3}]});
     assert_eq!(places(&spec, "a[].b{}"), ["a[0].b.x", "a[0].b.y"]);
     assert_eq!(places(&spec, "a[].c"), ["a[1].c"]);

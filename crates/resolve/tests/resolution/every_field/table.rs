@@ -1,4 +1,4 @@
-//! The table of fields, and whether the tests that it names are there.
+//! Reads `every_field.yaml` and checks that the tests it names exist.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub(super) struct Table {
 #[derive(Deserialize)]
 pub(super) struct Row {
     fields: Vec<String>,
-    /// Whether what is below the fields is handed on as it is.
+    /// Whether everything nested in the fields is passed on unchanged.
     #[serde(default)]
     pub(super) whole: bool,
     /// By engine.
@@ -30,20 +30,20 @@ pub(super) struct Row {
     seen: BTreeMap<String, String>,
 }
 
-/// Who sees what a field does.
+/// What covers a field.
 pub(super) enum Seen<'r> {
     /// A test, as `file: name`.
     Test(&'r str),
-    /// A diagnostic at the field, or at one that it belongs to.
+    /// A diagnostic on the field or on one that contains it.
     Named { code: &'r str, above: bool },
-    /// Admission lets no object in that has it.
+    /// Admission rejects every object that has it.
     Refused,
-    /// It says which of the fields beside it counts.
+    /// It is a union discriminator.
     Chooses,
 }
 
 impl Row {
-    /// What is said of an engine.
+    /// The row's entry for an engine.
     pub(super) fn on(&self, engine: &str) -> Option<Seen<'_>> {
         let usual = if engine.starts_with("envoy") { "envoy" } else { "native" };
         let said = self.seen.get(engine).or_else(|| self.seen.get(usual))?;
@@ -74,31 +74,31 @@ impl Table {
         self.rows.iter().flat_map(|row| row.fields.iter().map(move |field| (field.as_str(), row)))
     }
 
-    /// The row that a property belongs to, and the field of it: the nearest one.
+    /// The row and field that most closely contain a property.
     pub(super) fn row_of(&self, leaf: &str) -> Option<(&str, &Row)> {
         self.fields().filter(|(field, _)| below(leaf, field)).max_by_key(|(field, _)| field.len())
     }
 
-    /// Properties of which nothing is said, fields that are none, and tests that are not there or do not speak of a field.
-    pub(super) fn faults(&self, leaves: &[String]) -> Vec<String> {
+    /// Reports properties without a row, unknown fields, and tests that are missing or do not mention their field.
+    pub(super) fn errors(&self, leaves: &[String]) -> Vec<String> {
         let unsaid = leaves.iter().filter(|leaf| self.row_of(leaf).is_none());
-        let mut faults: Vec<String> = unsaid.map(|leaf| format!("{leaf} is in no row")).collect();
+        let mut errors: Vec<String> = unsaid.map(|leaf| format!("{leaf} is in no row")).collect();
         let strange = self.fields().filter(|(field, _)| !leaves.iter().any(|leaf| below(leaf, field)));
-        faults.extend(strange.map(|(field, _)| format!("{field} is no property")));
+        errors.extend(strange.map(|(field, _)| format!("{field} is no property")));
         let texts: BTreeMap<&str, String> =
             self.tests.iter().map(|(name, file)| (name.as_str(), text_of(file))).collect();
         for leaf in leaves {
             let Some((field, row)) = self.row_of(leaf) else { continue };
             let names = last_names(if row.whole { field } else { leaf });
-            faults.extend(
+            errors.extend(
                 row.seen.values().filter_map(|said| Some(format!("{leaf}: {}", lacks(said, names, &texts)?))),
             );
         }
-        faults
+        errors
     }
 }
 
-/// Why a test does not see a field of these names.
+/// Why a test does not cover the field with these names.
 fn lacks(said: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Option<String> {
     let Seen::Test(test) = seen(said) else { return None };
     let Some((file, test)) = test.split_once(": ") else { return Some(format!("{test} names no file")) };
@@ -110,12 +110,12 @@ fn lacks(said: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Opt
     (!is_there).then(|| format!("{file} does not speak of {}.{}", names.0, names.1))
 }
 
-/// A file with those of the folder beside it that is named like it.
+/// The text of a file and of the folder with the same name.
 fn text_of(file: &str) -> String {
     let file = root().join(file);
     let beside =
         std::fs::read_dir(file.with_extension("")).into_iter().flatten().map(|entry| entry.unwrap().path());
-    // What tests with sockets share is a part of each.
+    // The end-to-end tests' shared fixtures count as part of each.
     let shared =
         ["governed.rs", "governed/resources.yaml"].map(|name| file.with_file_name("../../src").join(name));
     std::iter::once(file.clone())

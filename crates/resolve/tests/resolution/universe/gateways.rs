@@ -73,7 +73,7 @@ pub(super) fn gateway(name: &'static str, picks: &mut Picks<'_>) -> Value {
     without_nulls(gateway)
 }
 
-/// Whom clients must come from.
+/// Client certificate validation.
 fn validation(picks: &mut Picks<'_>) -> Value {
     let map = |name: &str| json!({"group": "", "kind": "ConfigMap", "name": name});
     let references = picks.value(json!([

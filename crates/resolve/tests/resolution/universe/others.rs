@@ -241,13 +241,13 @@ pub(super) fn ancestors(_: &'static str, picks: &mut Picks<'_>) -> Value {
     json!({"tls ancestors": entries})
 }
 
-/// What the engine refuses of an object.
+/// An engine's rejection of an object.
 pub(super) fn refused(_: &'static str, picks: &mut Picks<'_>) -> Value {
     let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a"]);
     json!({format!("{object} refused"): picks.value(json!([["no such filter"], []]))})
 }
 
-/// What a fleet says: engines without fleets do not heed it.
+/// A fleet's reports. Engines without fleets ignore them.
 pub(super) fn fleet(_: &'static str, picks: &mut Picks<'_>) -> Value {
     let fleet = *picks.of(&["Gateway/gw", "Gateway/gx", "GatewayClass/vendor"]);
     let outcome = *picks.of(&["bound", "bound", "in use"]);

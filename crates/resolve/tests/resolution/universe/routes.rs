@@ -54,7 +54,7 @@ pub(super) fn udp_route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     l4_route("UDPRoute", name, picks)
 }
 
-/// Of v1alpha2 now and then, which may have several rules.
+/// Sometimes v1alpha2, which may have several rules.
 fn l4_route(kind: &str, name: &'static str, picks: &mut Picks<'_>) -> Value {
     let mut rules = vec![json!({"backendRefs": l4_backends(picks)})];
     let mut route = json!({kind: name, "parentRefs": parents(picks)});
