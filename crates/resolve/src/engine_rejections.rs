@@ -8,7 +8,7 @@ use crate::view::View;
 
 /// A finding for each of the engine's error messages about an object.
 ///
-/// Source: `docs/reference/semantics.md`, on what an Envoy refuses: the object it came from says so.
+/// Source: `docs/reference/semantics.md`, on configuration that Envoy rejects.
 pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     let path = FieldPath::of("spec");
     let message = view.engine_refused(object).iter();

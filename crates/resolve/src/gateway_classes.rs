@@ -106,8 +106,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut findings = Vec::new();
     let mut conditions = Conditions::at(class.metadata.generation.unwrap_or(1));
     findings.extend(envoy_proxy::of_class(view, &class, is_foreign(view, &class)).finding);
-    let refusals = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
-    conditions.resolved(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", refusals);
+    let errors = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
+    conditions.resolved(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
     findings.extend(bundle::unknown(view));
     let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";

@@ -353,7 +353,7 @@ mod tests {
             (Arc::new(3), 1),
             "the changed object alone was read again"
         );
-        assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal answer stops the wave");
+        assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal result stops the propagation");
 
         let changes = store.apply([put("b", 5, "")]);
         assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 6);

@@ -1,11 +1,10 @@
-# Every field of an EnvoyProxy, and who sees what it does: a test, as `file: test` by the short names below; or the code of
-# the diagnostic that names the field as without effect, at this very path, or `above` it; or `refused`, where admission lets no object
-# with it in; or `chooses`, where it says which of the fields beside it counts.
+# Every EnvoyProxy field and what covers it. An entry is one of: a test, as `file: test` with the short names below; the code of
+# the diagnostic that reports the field as having no effect, at its own path or `above` it; `refused`, if admission rejects
+# every object that has it; `chooses`, if it is a union discriminator.
 #
-# A row is about its fields and all below them, but for what has a row of its own. `native` is `portcullis run`, `controller`
-# the data plane within the controller (as `native`, unless it is said), `native fleets` likewise, `envoy` is `run --envoy`
-# and `envoy fleets` as `envoy`. The test of a row speaks of each field below it by name; where a row is `whole`, what is below
-# is handed on as it is.
+# A row covers its fields and those nested in them, unless they have their own row. `native` is `portcullis run` and `envoy` is
+# `run --envoy`. `controller` (the embedded data plane) and `native fleets` default to `native`, and `envoy fleets` to `envoy`.
+# A row's test must mention each nested field by name, unless the row is `whole`: then they are passed on unchanged.
 tests:
   access logs: testing/e2e/tests/e2e/access_logs.rs
   cases: crates/resolve/tests/cases/envoy_proxies.yaml
@@ -19,8 +18,8 @@ tests:
   log: testing/e2e/tests/e2e/log.rs
 rows:
 - fields: [backendTLS.clientCertificateRef]
-  native: "cases: backendTLS.clientCertificateRef is what a Gateway shows that names no certificate for backends itself"
-  envoy: "cases: backendTLS.clientCertificateRef is what a Gateway shows that names no certificate for backends itself"
+  native: "cases: backendTLS.clientCertificateRef is the default client certificate of a Gateway"
+  envoy: "cases: backendTLS.clientCertificateRef is the default client certificate of a Gateway"
 - fields: [backendTLS.minVersion, backendTLS.maxVersion, backendTLS.ciphers, backendTLS.ecdhCurves, backendTLS.signatureAlgorithms, backendTLS.alpnProtocols]
   native: "backend tls: backends_are_offered_what_the_envoy_proxy_says"
   envoy: "backend tls: envoy_offers_the_same"
@@ -53,9 +52,9 @@ rows:
   native: PC0353
   envoy: PC0353
 - fields: [ipFamily]
-  native: "cases: ipFamily chooses among the addresses of a Gateway that names none; those that it names stay"
+  native: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
   native fleets: "fleets: what a Service is"
-  envoy: "cases: ipFamily chooses among the addresses of a Gateway that names none; those that it names stay"
+  envoy: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
   envoy fleets: "fleets: what a Service is"
 - fields: [logging.level]
   native: "log: the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one"
@@ -67,14 +66,14 @@ rows:
   native: PC0355
   envoy: PC0355
 - fields: [mergeGateways]
-  native: "cases: Gateways of a class that merges them are as one, whose older member's listener stays (semantics 1.5)"
-  envoy: "cases: Gateways of a class that merges them are as one, whose older member's listener stays (semantics 1.5)"
+  native: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)"
+  envoy: "cases: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)"
 - fields: [mergeType]
   native: "cases: a Gateway's EnvoyProxy replaces that of its class whole, or is merged over it, as its mergeType says"
   envoy: "cases: a Gateway's EnvoyProxy replaces that of its class whole, or is merged over it, as its mergeType says"
 - fields: [preserveRouteOrder]
-  native: "cases: a class and a Gateway take an EnvoyProxy as their parameters, and it tells for each of them how it fares"
-  envoy: "cases: a class and a Gateway take an EnvoyProxy as their parameters, and it tells for each of them how it fares"
+  native: "cases: an EnvoyProxy used by a class and a Gateway has a status entry for each"
+  envoy: "cases: an EnvoyProxy used by a class and a Gateway has a status entry for each"
 - fields: [provider.type]
   native: chooses
   envoy: chooses
@@ -132,7 +131,7 @@ rows:
   envoy: *outside
   envoy fleets: *measured
 - fields: [routingType]
-  native: &routing "cases: with routingType Service requests go to the Service's own address, if it has one and all Gateways are governed alike"
+  native: &routing "cases: with routingType Service requests go to the cluster IP, if there is one and all Gateways agree"
   envoy: *routing
 - fields: [shutdown.drainTimeout, shutdown.healthCheckFailureDelay, shutdown.minDrainDuration]
   native: "options: settings_say_what_no_option_says"
@@ -141,7 +140,7 @@ rows:
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
   envoy fleets: "fleets: what a Deployment is"
 - fields: [telemetry.accessLog.disable]
-  native: &disabled "cases: access logs are those of the EnvoyProxy's settings, in JSON to standard output where it says nothing of them"
+  native: &disabled "cases: access logs follow the EnvoyProxy's settings, and default to JSON on standard output"
   envoy: *disabled
 - fields: ["telemetry.accessLog.settings[].format", "telemetry.accessLog.settings[].sinks[].file", "telemetry.accessLog.settings[].sinks[].type"]
   native: "access logs: lines_are_as_their_formats_say"
@@ -184,13 +183,13 @@ rows:
   envoy: "tuning: metrics go to the first backend of each sink that can be used"
 - fields: ["telemetry.accessLog.settings[].sinks[].als.backendRefs[].weight"]
   native: PC0352 above
-  envoy: &first "tuning: of the backends of a service for telemetry one alone is used, whatever their shares, and none stands in for another"
+  envoy: &first "tuning: only one backend of a telemetry service is used, whatever the weights, and there is no fallback"
 - fields: ["telemetry.accessLog.settings[].sinks[].openTelemetry.backendRefs[].weight"]
   native: *first
   envoy: *first
 - fields: ["telemetry.tracing.provider.backendRefs[].weight"]
-  native: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
-  envoy: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
+  native: "tuning: traces go to the first usable backend, and nowhere if there is none"
+  envoy: "tuning: traces go to the first usable backend, and nowhere if there is none"
 - fields:
   - telemetry.accessLog.settings[].sinks[].openTelemetry.backendRefs[].fallback
   - telemetry.metrics.sinks[].openTelemetry.backendRefs[].fallback
@@ -222,7 +221,7 @@ rows:
   native: "telemetry: metrics_are_told_as_is_said"
   envoy: "telemetry: metrics_are_told_as_is_said"
 - fields: [telemetry.metrics.prometheus.compression.brotli, telemetry.metrics.prometheus.compression.zstd]
-  native: &lacking "tuning: formats of telemetry that Envoy alone has are named"
+  native: &lacking "tuning: Envoy-only telemetry formats are reported"
   envoy: "telemetry: metrics_are_told_as_is_said"
 - fields: [telemetry.requestID]
   native: PC0352
@@ -237,11 +236,11 @@ rows:
   native: "open telemetry: requests_are_traced_by_their_shares"
   envoy: "open telemetry: requests_are_traced_by_their_shares"
 - fields: [telemetry.tracing.clientSamplingFraction, telemetry.tracing.samplingFraction, telemetry.tracing.overallSamplingFraction]
-  native: "tuning: shares are those of requests without a decision, of those that ask for it, and of all together"
-  envoy: "tuning: shares are those of requests without a decision, of those that ask for it, and of all together"
+  native: "tuning: random, client and overall sampling rates"
+  envoy: "tuning: random, client and overall sampling rates"
 - fields: [telemetry.tracing.provider.openTelemetry.sampler]
-  native: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
-  envoy: "tuning: traces go to the first backend that can be used, and to nobody while there is none"
+  native: "tuning: traces go to the first usable backend, and nowhere if there is none"
+  envoy: "tuning: traces go to the first usable backend, and nowhere if there is none"
 # What the objects of `testing/referee/objects` do not have.
 samples:
 - backendTLS:

@@ -93,11 +93,11 @@ pub(super) fn of_backend(
     let Some(first) = list.first().filter(|_| route_protocol.is_http()) else {
         return Ok(route_protocol.plain());
     };
-    let spoken = list.iter().rev().find_map(|app| match app {
+    let usable = list.iter().rev().find_map(|app| match app {
         AppProtocol::H2c => Some(UpstreamProtocol::Http2),
         AppProtocol::Ws => route_protocol.websocket(),
         AppProtocol::Wss if over_tls => route_protocol.websocket(),
         AppProtocol::Wss | AppProtocol::Other(_) => None,
     });
-    spoken.ok_or(first)
+    usable.ok_or(first)
 }

@@ -54,15 +54,15 @@ fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec
     let Some(service) = service_of(view, key, slice) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
     let differing = ports.filter_map(|(index, port)| {
-        let said = port.app_protocol.as_deref()?;
-        let meant = port_of(&service, port)?.app_protocol.as_deref().unwrap_or_default();
-        if said.eq_ignore_ascii_case(meant) {
+        let of_slice_port = port.app_protocol.as_deref()?;
+        let of_service_port = port_of(&service, port)?.app_protocol.as_deref().unwrap_or_default();
+        if of_slice_port.eq_ignore_ascii_case(of_service_port) {
             return None;
         }
         let path = FieldPath::of("ports").index(index).field("appProtocol");
-        let meant = if meant.is_empty() { "none".to_owned() } else { format!("{meant:?}") };
+        let of_service_port = if of_service_port.is_empty() { "none".to_owned() } else { format!("{of_service_port:?}") };
         let message =
-            format!("appProtocol is {said:?} here and {meant} on the Service's port, which takes precedence");
+            format!("appProtocol is {of_slice_port:?} here and {of_service_port} on the Service's port, which takes precedence");
         Some(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message))
     });
     differing.collect()

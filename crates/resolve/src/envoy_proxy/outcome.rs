@@ -53,8 +53,8 @@ impl Query for ProxyValidationOf {
 
     fn compute(&self, view: &View<'_>) -> ProxyValidation {
         let Some(proxy) = view.envoy_proxy(&self.proxy) else {
-            let is_refused = view.refusal(&self.proxy).is_some();
-            return if is_refused { ProxyValidation::Rejected } else { ProxyValidation::Missing };
+            let is_rejected = view.refusal(&self.proxy).is_some();
+            return if is_rejected { ProxyValidation::Rejected } else { ProxyValidation::Missing };
         };
         let effects = &view.engine().capabilities.envoy_proxy;
         let mut findings: Vec<Finding> = fields::set(&proxy.spec)
@@ -237,7 +237,7 @@ fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<User> {
     });
     let mut users: Vec<User> = classes.collect();
     users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
-        let gateway = view.gateway(&key).filter(|gateway| asks_for_parameters(gateway))?;
+        let gateway = view.gateway(&key).filter(|gateway| has_parameters_ref(gateway))?;
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
         let foreign = class.as_ref().as_ref()?.foreign;
         Some(User { reference: ancestor_reference(&key), key, foreign })
@@ -251,7 +251,7 @@ fn foreign_class(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
     ours.then(|| is_foreign(view, class))
 }
 
-fn asks_for_parameters(gateway: &Gateway) -> bool {
+fn has_parameters_ref(gateway: &Gateway) -> bool {
     gateway.spec.infrastructure.as_ref().is_some_and(|infrastructure| infrastructure.parameters_ref.is_some())
 }
 

@@ -39,7 +39,7 @@ struct Reference<'a> {
     path: FieldPath,
     /// Whether the class was written for another controller.
     foreign: bool,
-    refused: &'static Cause,
+    invalid: &'static Cause,
     ignored: &'static Cause,
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> 
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").field("parametersRef"),
             foreign,
-            refused: &CLASS_PARAMETERS,
+            invalid: &CLASS_PARAMETERS,
             ignored: &CLASS_PARAMETERS_IGNORED,
         },
     )
@@ -79,7 +79,7 @@ pub(crate) fn of_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, fo
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").fields("infrastructure.parametersRef"),
             foreign,
-            refused: &GATEWAY_PARAMETERS,
+            invalid: &GATEWAY_PARAMETERS,
             ignored: &GATEWAY_PARAMETERS_IGNORED,
         },
     )
@@ -95,21 +95,21 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         // A misspelt EnvoyProxy is not another controller's kind: ignoring it would drop its protections.
         let is_misspelt =
             group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
-        let cause = if reference.foreign && !is_misspelt { reference.ignored } else { reference.refused };
+        let cause = if reference.foreign && !is_misspelt { reference.ignored } else { reference.invalid };
         return unusable(cause, format!("{kind} {name} is not a supported kind of parameters"));
     }
     let proxy = ObjectKey::new(Kind::EnvoyProxy, namespace, name);
     let validation = view.get(&ProxyValidationOf { proxy: proxy.clone(), foreign: reference.foreign });
     match validation.as_ref() {
         ProxyValidation::Missing => {
-            unusable(reference.refused, format!("EnvoyProxy {namespace}/{name} does not exist"))
+            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} does not exist"))
         }
         ProxyValidation::Rejected => {
-            unusable(reference.refused, format!("EnvoyProxy {namespace}/{name} is invalid"))
+            unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} is invalid"))
         }
         ProxyValidation::Admitted { errors, .. } if !errors.is_empty() => {
             let message = format!("EnvoyProxy {namespace}/{name}: {}", messages(errors));
-            unusable(reference.refused, message)
+            unusable(reference.invalid, message)
         }
         ProxyValidation::Admitted { .. } => Parameters { proxy: Some(proxy), finding: None },
     }

@@ -20,11 +20,11 @@ impl Query for ProcessConfig {
     type Value = Option<Arc<ProxyConfig>>;
 
     fn compute(&self, view: &View<'_>) -> Self::Value {
-        let is_ours = |gateway: &ObjectKey| {
+        let is_managed = |gateway: &ObjectKey| {
             let class = view.gateway(gateway).map(|gateway| gateway.spec.gateway_class_name.shared());
             class.is_some_and(|name| view.get(&Class { name }).is_some())
         };
-        let gateways = view.all(Kind::Gateway).into_iter().filter(is_ours);
+        let gateways = view.all(Kind::Gateway).into_iter().filter(is_managed);
         let mut each = gateways.map(|gateway| match view.get(&ProxyConfigOf { gateway }).as_ref() {
             Ok(config) => config.clone(),
             Err(_) => None,

@@ -297,7 +297,7 @@ impl Query for Binding {
         if let Some(what) = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_awaits(fleet)) {
             return Bound::Waiting(Arc::clone(what));
         }
-        let (mut refusals, mut refused, mut pending, mut bound) = (Vec::new(), None, false, false);
+        let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);
         for ip in &plan.bind {
             let address = BindAddress { ip: *ip, port: self.port, transport: self.transport };
             match view.bind_outcome(fleet.as_ref().as_ref(), address) {
@@ -306,16 +306,16 @@ impl Query for Binding {
                 // Not the listener's fault: the other addresses are served, and the Gateway's status reports it.
                 Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }) => {}
                 Some(BindOutcome::Failed { failure: BindFailure::Refused, message }) => {
-                    refused = Some(message);
+                    engine_errors = Some(message);
                 }
-                Some(BindOutcome::Failed { message, .. }) => refusals.push(message),
+                Some(BindOutcome::Failed { message, .. }) => errors.push(message),
             }
         }
-        if let Some(message) = refused.filter(|_| refusals.is_empty()) {
+        if let Some(message) = engine_errors.filter(|_| errors.is_empty()) {
             return Bound::Rejected(message.to_string());
         }
-        match (refusals.is_empty(), pending, bound) {
-            (false, _, _) => Bound::Unavailable(refusals.join("; ")),
+        match (errors.is_empty(), pending, bound) {
+            (false, _, _) => Bound::Unavailable(errors.join("; ")),
             (true, true, _) => Bound::Pending,
             (true, false, true) => Bound::Yes,
             (true, false, false) => Bound::NoAddress,

@@ -337,9 +337,9 @@ impl Writer<'_> {
     }
 
     fn engine_rejections(&mut self) {
-        let refused = engine_rejections::findings(self.view, self.key);
-        engine_rejections::add_condition(&mut self.conditions, &refused);
-        self.findings.extend(refused);
+        let engine_errors = engine_rejections::findings(self.view, self.key);
+        engine_rejections::add_condition(&mut self.conditions, &engine_errors);
+        self.findings.extend(engine_errors);
     }
 
     fn notes(&mut self, gateway: &Gateway) {

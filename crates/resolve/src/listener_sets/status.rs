@@ -38,7 +38,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let generation = set.metadata.generation.unwrap_or(1);
     let parent = FieldPath::of("spec").field("parentRef");
     let mut findings = Vec::new();
-    let mut refuse = |cause: &'static Cause| {
+    let mut reject = |cause: &'static Cause| {
         findings.push(Finding::plain(cause, parent.clone()));
         let mut conditions = Conditions::at(generation);
         conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary);
@@ -50,8 +50,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             let finding = Finding::plain(&SET_PARENT_UNKNOWN, parent);
             return Outcome::new(key, None, &[finding]);
         }
-        SetAttachment::NotAllowed(_) => refuse(&SET_NOT_ALLOWED),
-        SetAttachment::ParentNotAccepted(_) => refuse(&SET_PARENT_NOT_ACCEPTED),
+        SetAttachment::NotAllowed(_) => reject(&SET_NOT_ALLOWED),
+        SetAttachment::ParentNotAccepted(_) => reject(&SET_PARENT_NOT_ACCEPTED),
         SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
     };
     findings.extend(listeners::findings(view, key));
@@ -107,8 +107,8 @@ fn attached(
         }
         _ => conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
     }
-    let refused = engine_rejections::findings(view, set);
-    engine_rejections::add_condition(&mut conditions, &refused);
-    findings.extend(refused);
+    let engine_errors = engine_rejections::findings(view, set);
+    engine_rejections::add_condition(&mut conditions, &engine_errors);
+    findings.extend(engine_errors);
     conditions.finish()
 }

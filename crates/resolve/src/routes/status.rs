@@ -20,7 +20,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
     let generation = route.metadata.generation.unwrap_or(1);
     let mut findings = Vec::new();
-    let refused = engine_rejections::findings(view, key);
+    let engine_errors = engine_rejections::findings(view, key);
     let mut parents = Vec::with_capacity(attachments.len());
     let references = FieldPath::of("spec").field("parentRefs");
     for (index, reference) in route.parent_refs.iter().enumerate() {
@@ -41,11 +41,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
             controller_name: attachment.controller.clone(),
-            conditions: conditions(generation, attachment, resolved_route, unserved.as_ref(), &refused),
+            conditions: conditions(generation, attachment, resolved_route, unserved.as_ref(), &engine_errors),
         });
     }
     findings.extend(notes(&route));
-    findings.extend(refused);
+    findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().cloned());
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
 }
@@ -55,7 +55,7 @@ fn conditions(
     attachment: &Attachment,
     resolved_route: &ResolvedRoute,
     unserved: Option<&UnservedRoute>,
-    refused: &[Finding],
+    engine_errors: &[Finding],
 ) -> Vec<Condition> {
     let mut conditions = Conditions::at(generation);
     match (&attachment.listeners, &resolved_route.rejection) {
@@ -75,7 +75,7 @@ fn conditions(
     if let Some(blocked) = &resolved_route.blocked {
         policies::report_blocks(&mut conditions, &blocked.policies);
     }
-    engine_rejections::add_condition(&mut conditions, refused);
+    engine_rejections::add_condition(&mut conditions, engine_errors);
     conditions.finish()
 }
 

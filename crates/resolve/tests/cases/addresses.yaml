@@ -20,7 +20,7 @@ expect:
   Gateway/name: {Accepted: False/UnsupportedAddress}
   model: {ports: {}}
 ---
-name: a static address that this machine lacks is AddressNotUsable; Accepted stays, the rest is bound, shown and serves
+name: a static address that this machine lacks is AddressNotUsable; the Gateway stays accepted and serves on the others
 given:
   - {Gateway: gw, addresses: [{value: 198.51.100.1}, {value: 10.0.0.2}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 reports: {"198.51.100.1:80": not local, "10.0.0.2:80": bound}
@@ -47,7 +47,7 @@ expect:
     addresses: []
     listeners: {web: {Accepted: True/Accepted, Programmed: False/Invalid}}
 ---
-name: a Gateway for which there is no address is accepted and AddressNotAssigned
+name: a Gateway without an available address is accepted and AddressNotAssigned
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
@@ -98,7 +98,7 @@ reports: {"10.0.0.2:80": bound, "10.0.0.3:80": in use}
 expect:
   Gateway/gw: {addresses: [10.0.0.2, 10.0.0.3], listeners: {web: {Accepted: False/PortUnavailable, Programmed: False/PortUnavailable}}}
 ---
-name: a routability that cannot be had leaves that entry out, says so, and leaves Programmed alone
+name: an unsupported routability skips that entry, is reported, and does not affect Programmed
 given:
   - {Gateway: gw, addresses: [{value: 10.0.0.2}, {value: 10.0.0.3, routability: Cluster}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:
@@ -108,7 +108,7 @@ expect:
     AddressesAssigned: False/PartiallyAssigned ~ spec.addresses[1]
     addresses: [10.0.0.2]
 ---
-name: nothing satisfied is NotAssigned, with Programmed=False/AddressNotAssigned
+name: if no entry is satisfied the reason is NotAssigned, with Programmed=False/AddressNotAssigned
 given:
   - {Gateway: gw, addresses: [{value: 10.0.0.3, routability: Cluster}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:
@@ -150,7 +150,7 @@ reports: {"10.0.0.1:80": bound}
 expect:
   Gateway/gw: {Programmed: True/Programmed, listeners: {web: {Programmed: True/Programmed}, alt: {Programmed: Unknown/Pending}}}
 ---
-name: a set under a Gateway of unusable addresses keeps Accepted and is counted, for no fault is its own
+name: a ListenerSet of a Gateway with unusable addresses stays accepted and is counted
 given:
   - {Gateway: gw, addresses: [{value: 198.51.100.1}], allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 80, protocol: HTTP, hostname: a.test}]}
@@ -166,7 +166,7 @@ reports: {"10.0.0.1:80": not local}
 expect:
   Gateway/gw: {Accepted: True/Accepted, Programmed: False/Invalid, addresses: [], listeners: {web: {Accepted: True/Accepted, Programmed: False/Invalid}}}
 ---
-name: a static address that is not local beside a port in use elsewhere - each is said where it belongs
+name: a non-local static address and a port in use on another address are each reported in their own place
 given:
   - {Gateway: gw, addresses: [{value: 198.51.100.1}, {value: 10.0.0.2}], listeners: [{name: web, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP}]}
 reports: {"198.51.100.1:80": not local, "198.51.100.1:81": not local, "10.0.0.2:80": in use, "10.0.0.2:81": bound}
@@ -186,7 +186,7 @@ expect:
   Gateway/gw: {addresses: [10.0.0.2, 10.0.0.1]}
   model: {ports: {"10.0.0.1:80": [gw/web], "10.0.0.2:80": [gw/web]}}
 ---
-name: a Gateway that was allotted an address has that one, and one that names none and was allotted none waits
+name: a Gateway uses the address assigned to it, and one without any waits
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Gateway: b, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -196,7 +196,7 @@ expect:
   Gateway/b: {Accepted: True/Accepted, Programmed: False/AddressNotAssigned, addresses: []}
   model: {ports: {"10.0.0.7:80": [a/web]}}
 ---
-name: a static address that another Gateway was allotted is AddressNotUsable; Accepted stays, the rest is bound and serves
+name: a static address assigned to another Gateway is AddressNotUsable; the Gateway stays accepted and serves on the others
 given:
   - {Gateway: first, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Gateway: gw, addresses: [{value: 10.0.0.7}, {value: 10.0.0.2}], listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -212,7 +212,7 @@ expect:
   Gateway/only: {Accepted: True/Accepted, Programmed: False/AddressNotUsable ~ 10.0.0.7, addresses: [], listeners: {web: {Accepted: True/Accepted, Programmed: False/Invalid}}}
   model: {ports: {"10.0.0.7:80": [first/web], "10.0.0.2:80": [gw/web]}}
 ---
-name: a published Service says where Gateways are reached; they are bound where they were
+name: a published Service changes the addresses in the status but not the bound ones
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
 reports: {published: [203.0.113.1, lb.example.com]}
@@ -225,7 +225,7 @@ then:
       Gateway/gw: {Accepted: True/Accepted, Programmed: False/AddressNotAssigned, addresses: []}
       model: {ports: {"10.0.0.1:80": [gw/web]}}
 ---
-name: a published address may be asked for by value, a hostname too, and others are bound as they are
+name: a published address or hostname may be requested by value, and other addresses are bound directly
 given:
   - {Gateway: ip, addresses: [{value: 203.0.113.1}], listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Gateway: name, addresses: [{type: Hostname, value: lb.example.com}], listeners: [{name: web, port: 81, protocol: HTTP}]}
@@ -246,7 +246,7 @@ reports: {"198.51.100.1:80": not local}
 expect:
   Gateway/gw: {Programmed: False/Invalid}
 ---
-name: an address of the ServiceCIDR is that of a Service of the Gateway's own, and the Gateway is bound where Gateways are
+name: cluster routability gives the cluster IP of the Gateway's own Service, and the default addresses are bound
 given:
   - {Gateway: gw, addresses: [{routability: Cluster}, {}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 reports: {"gw services": [10.96.0.7]}
@@ -256,7 +256,7 @@ expect:
     AddressesAssigned: True/AddressesAssigned
     addresses: [10.96.0.7 for Cluster, 10.0.0.1]
 ---
-name: an address of the ServiceCIDR by value is had once a Service has it, and each entry is judged alone
+name: a cluster IP requested by value is assigned once a Service has it, and each entry is evaluated independently
 given:
   - {Gateway: gw, addresses: [{routability: Cluster}, {routability: Cluster, value: 10.96.0.9}, {routability: Cluster, value: 10.96.0.8}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 reports: {"gw services": [10.96.0.9, 10.96.0.7]}
@@ -266,14 +266,14 @@ expect:
     AddressesAssigned: False/PartiallyAssigned ~ spec.addresses[2]
     addresses: [10.96.0.7 for Cluster, 10.96.0.9 for Cluster]
 ---
-name: an entry that leaves routability open is met by any, and tells which
+name: an entry without routability accepts any, and the status shows which
 given:
   - {Gateway: gw, addresses: [{value: 10.96.0.9}, {value: 10.0.0.1, routability: ""}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 reports: {"gw services": [10.96.0.9]}
 expect:
   Gateway/gw: {AddressesAssigned: True/AddressesAssigned, addresses: [10.96.0.9 for Cluster, 10.0.0.1]}
 ---
-name: of prefixed routabilities the sentinel of the suite is met, and no other
+name: the conformance suite's sentinel is the only supported prefixed routability
 given:
   - {Gateway: gw, addresses: [{routability: testing.x-k8s.io/sentinel}, {routability: testing.x-k8s.io/other}, {routability: example.com/private}], listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:

@@ -1,5 +1,5 @@
-# RouteConditionAccepted and its reasons, ParentReference, AllowedRoutes. Candidates narrow step by step; what leaves none is the
-# verdict, and one listener that takes the route suffices.
+# RouteConditionAccepted and its reasons, ParentReference, AllowedRoutes. Listeners are filtered step by step, and the step that
+# leaves none gives the reason. One matching listener is enough.
 name: no such section is NoMatchingParent
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -79,7 +79,7 @@ expect:
   Gateway/gw: {findings: [PC0335]}
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/NotAllowedByListeners}]}
 ---
-name: a selector that means nothing takes no route, and a finding says so; one that means something has no finding
+name: an invalid selector allows no route and is reported; a valid one is not reported
 given:
   - Gateway: gw
     listeners:
@@ -93,7 +93,7 @@ expect:
   Gateway/fine: {findings: []}
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/NotAllowedByListeners}, {ref: fine, Accepted: True/Accepted}]}
 ---
-name: the verdict names the first step that left nothing - section, then kind and namespace, then hostname
+name: the reason comes from the first step that leaves no listener - section, then kind and namespace, then hostname
 given:
   - Gateway: gw
     listeners:
@@ -109,7 +109,7 @@ expect:
   HTTPRoute/other/hostname: {parents: [{ref: gw, Accepted: False/NoMatchingListenerHostname}]}
   HTTPRoute/other/fine: {parents: [{ref: gw, Accepted: True/Accepted}]}
 ---
-name: ResolvedRefs is judged and written though the route is not accepted
+name: ResolvedRefs is written even if the route is not accepted
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
   - {HTTPRoute: r, hostnames: [b.test], parentRefs: [{name: gw}], rules: [{backendRefs: [{name: missing, port: 80}]}]}
@@ -124,7 +124,7 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}], findings: [PC0404]}
 ---
-name: of parents of three controllers ours alone gets an entry
+name: of parents of three controllers only ours gets an entry
 engine: [cluster]
 given:
   - {GatewayClass: one, controllerName: one.io/c}
@@ -170,7 +170,7 @@ then:
   - given: [{HTTPRoute: r, parentRefs: []}]
     expect: {HTTPRoute/r: {parents: []}}
 ---
-name: attachedRoutes counts accepted routes alone - refused ones and those of other parents do not count
+name: attachedRoutes counts neither rejected routes nor those of other parents
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
   - {Gateway: other, listeners: [{name: web, port: 81, protocol: HTTP}]}
@@ -191,7 +191,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
   Gateway/gw: {listeners: {tls: {attachedRoutes: 1, ResolvedRefs: False/InvalidCertificateRef, Programmed: False/Invalid}}}
 ---
-name: routes attach to a listener that is refused for a value, and are counted
+name: routes attach to a listener that is rejected for an invalid value, and are counted
 given:
   - {Secret: cert, certificate: [a.test]}
   - {Gateway: gw, listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/none: x}}}]}

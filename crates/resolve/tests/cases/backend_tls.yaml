@@ -1,5 +1,5 @@
-# BackendTLSPolicy (GEP-1897): TLS to what a policy governs, or nothing. The verdict stands on each Gateway whose routes lead
-# to a target (PolicyAncestorStatus).
+# BackendTLSPolicy (GEP-1897): a targeted backend gets TLS or no traffic. The status has an entry for each Gateway whose routes
+# use a target (PolicyAncestorStatus).
 name: ancestors are the Gateways whose accepted routes lead to a target, each once, also through ListenerSets
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
@@ -84,7 +84,7 @@ then:
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/NoValidCACertificate, ResolvedRefs: False/InvalidKind}], findings: [PC0514, PC0516]}
       model: {rules: {r: ["500 backend_guarded 1"]}, tls: {}}
 ---
-name: of policies for one target the oldest governs, then the first by name; the others are in conflict and change nothing
+name: of policies for one target the oldest wins, then the first by name; the others are Conflicted and have no effect
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -106,7 +106,7 @@ then:
       BackendTLSPolicy/b: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
       model: {tls: {"app:80": [b.test, from System]}}
 ---
-name: a policy for a port goes before one for the whole Service, and both are accepted
+name: a policy for a port takes precedence over one for the whole Service, and both are accepted
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: one, port: 443}, {name: two, port: 8443}], endpoints: ["10.1.0.1:80"]}
@@ -120,7 +120,7 @@ expect:
   BackendTLSPolicy/late: {ancestors: [{ref: gw, Accepted: False/Conflicted}]}
   model: {tls: {"app:443": [one.test, from System], "app:8443": [whole.test, from System]}}
 ---
-name: a policy with several targets is accepted while it governs one, and says which it does not
+name: a policy with several targets is accepted if it applies to one, and reports the others
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -129,7 +129,7 @@ given:
 expect:
   BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}], findings: [PC0513]}
 ---
-name: what does not exist cannot be governed - a Service, or a port by its name
+name: a missing Service or named port is TargetNotFound
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: one, port: 80}], endpoints: ["10.1.0.1:80"]}
@@ -142,7 +142,7 @@ then:
   - remove: [Service/app]
     expect: {BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/TargetNotFound ~ does not exist}]}}
 ---
-name: a target that is UDP alone, unknown well-known certificates, and options that are not ours are Invalid
+name: a UDP-only target, unknown well-known certificates and invalid options are Invalid
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: tcp, port: 80}, {name: udp, port: 53, protocol: UDP}], endpoints: ["10.1.0.1:80"]}
@@ -165,7 +165,7 @@ then:
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}], findings: [PC0332, PC0333]}
       model: {tls: {"app:80": [app.test, from System]}}
 ---
-name: names are expected beside the hostname that is sent
+name: subjectAltNames are verified, and the hostname is sent as SNI
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -179,7 +179,7 @@ given:
 expect:
   model: {tls: {"app:80": [app.test, "*.b.test", "spiffe://one.test/web", from System]}}
 ---
-name: the application protocols of TLS are spoken where a policy governs the port, and nowhere else
+name: appProtocols that imply TLS are usable only on ports that have a policy
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: one, port: 443, appProtocol: https}, {name: two, port: 8443, appProtocol: https}], endpoints: ["10.1.0.1:80"]}
@@ -189,7 +189,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedProtocol}]}
   model: {rules: {r: ["app:443 1, 500 backend_invalid 1"]}}
 ---
-name: a backend whose policy cannot be enforced is one share of several - 500 by weight
+name: a backend whose policy cannot be enforced fails only its weighted share with 500
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -199,7 +199,7 @@ given:
 expect:
   model: {rules: {r: ["500 backend_guarded 1, open:80 9"]}, endpoints: {"open:80": ["10.1.0.2:80"]}}
 ---
-name: the policy's namespace is the Service's, so that a route from another namespace meets it too
+name: a policy in the Service's namespace also applies to routes from other namespaces
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: other/app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -223,7 +223,7 @@ then:
   - remove: [BackendTLSPolicy/p]
     expect: {model: {rules: {r: ["ext 1"]}, endpoints: {ext: ["10.2.0.1:80"]}, tls: {}}}
 ---
-name: a policy without room in its status is not in effect, its backends get nothing through that Gateway, and the Gateway says so (PolicyStatus.ancestors)
+name: a policy whose status is full is not in effect for a further Gateway, which blocks its backends and reports it (PolicyStatus.ancestors)
 engine: [cluster]
 given:
   - Gateway: gw
@@ -248,7 +248,7 @@ then:
       Gateway/gw: {portcullis.dev/PolicyNotApplied: absent, findings: []}
       model: {rules: {r: ["app:80 1, open:80 1"], m: ["open:80 1"]}, listener filters: {gw/asking: ['auth by app, sees [] and 0 bytes, at "", adds []']}}
 ---
-name: where room is left for one of two Gateways, the one that stands there keeps it (PolicyStatus.ancestors)
+name: if only one of two Gateways fits into the status, the one already listed keeps its entry (PolicyStatus.ancestors)
 engine: [cluster]
 given:
   - {Gateway: early, listeners: [{name: web, port: 80, protocol: HTTP, hostname: early.test}]}
@@ -265,7 +265,7 @@ expect:
   Gateway/late: {portcullis.dev/PolicyNotApplied: absent}
   model: {rules: {e: ["500 backend_guarded 1"], l: ["app:80 1"]}}
 ---
-name: a policy changes how a backend is spoken to, and nothing else of the rules that lead there
+name: a policy changes a backend's cluster but not the rules that use it
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ConfigMap: ca, authority: [a.test]}
@@ -288,7 +288,7 @@ then:
     expect: {model: *rule}
 ---
 # Backend.spec.tls of gateway.envoyproxy.io.
-name: a Backend's own TLS names whom to trust and what to send
+name: a Backend's inline TLS sets the trusted CAs and the SNI
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ConfigMap: ca, authority: [ca.test]}
@@ -322,7 +322,7 @@ then:
       Backend/out: {findings: [PC0515, PC0518]}
       model: {rules: {r: ["500 backend_guarded 1, system 1"]}}
 ---
-name: the server name of an endpoint is its hostname, or the name that it is found by
+name: an endpoint's SNI is its hostname, or else its FQDN
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - Backend: out
@@ -333,7 +333,7 @@ expect:
   Backend/out: {findings: []}
   model: {rules: {r: ["out 1"]}, tls: {out: ["a.test at a.test:443", "own.test at b.test:443", from System]}}
 ---
-name: without a name nothing can be checked, so that nothing is sent
+name: without a server name nothing can be verified, so no traffic is sent
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {wellKnownCACertificates: System}}
@@ -346,7 +346,7 @@ then:
   - given: [{Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {sni: out.test}}]
     expect: {Backend/out: {findings: [PC0518]}, model: {rules: {r: ["500 backend_guarded 1"]}}}
 ---
-name: whoever asks for it gets no checks, and is warned
+name: insecureSkipVerify turns verification off, with a warning
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - Backend: out
@@ -357,13 +357,13 @@ expect:
   Backend/out: {findings: [PC0520, PC0519]}
   model: {rules: {r: ["out 1"]}, tls: {out: ["a.test at 10.2.0.1:443", from anybody]}}
 then:
-  # A policy is about how a backend proves who it is, and goes before.
+  # A policy decides how the certificate is verified, and takes precedence.
   - given: [{BackendTLSPolicy: p, targetRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: out}], validation: {wellKnownCACertificates: System, hostname: p.test}}]
     expect:
       Backend/out: {findings: [PC0520]}
       model: {tls: {out: [p.test, from System]}}
 ---
-name: a Backend's settings are those of a policy's options, which go before them
+name: a Backend's TLS settings correspond to a policy's options, which take precedence
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - Backend: out
@@ -398,7 +398,7 @@ then:
       Backend/out: {findings: [PC0518]}
       model: {rules: {r: ["500 backend_guarded 1"]}}
 ---
-name: TLS that is passed through, and datagrams, do not hear of a Backend's TLS
+name: a Backend's TLS does not apply to TLS passthrough or UDP
 given:
   - {Gateway: gw, listeners: [{name: dns, port: 53, protocol: UDP}]}
   - {Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 53}}], tls: {wellKnownCACertificates: System}}

@@ -1,5 +1,5 @@
 # RouteConditionResolvedRefs and its reasons, BackendRef, HTTPBackendRef.
-name: a Service that is not there is BackendNotFound, the route is accepted and its share answers 500
+name: a missing Service is BackendNotFound; the route is accepted and that share gets 500
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: missing, port: 80}]}]}
@@ -54,7 +54,7 @@ then:
       HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/RefNotPermitted}]}
       model: {rules: {r: ["500 backend_invalid 1"]}, endpoints: {}}
 ---
-name: the grant is judged before the kind, so an unknown kind elsewhere is RefNotPermitted
+name: the grant is checked before the kind, so an unknown kind in another namespace is RefNotPermitted
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: acme.io, kind: Odd, name: app, namespace: other, port: 80}]}]}
@@ -76,7 +76,7 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/RefNotPermitted}]}
 ---
-name: an appProtocol that cannot be spoken is UnsupportedProtocol; http, ws, h2c and none are spoken
+name: an unusable appProtocol is UnsupportedProtocol; http, ws, h2c and none are supported
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - Service: app
@@ -124,7 +124,7 @@ expect:
   HTTPRoute/udp: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/UnsupportedProtocol}]}
   HTTPRoute/both: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
 ---
-name: an ExternalName Service is UnsupportedValue, for it opens doors
+name: an ExternalName Service is UnsupportedValue, because it could expose any host
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: out, type: ExternalName, externalName: internal.test, ports: [80]}
@@ -175,7 +175,7 @@ given:
 expect:
   model: {rules: {r: ["a:80 1, b:80 0"]}}
 ---
-name: all weights zero answer 503, which is no fault of a reference
+name: all weights zero give 503, with ResolvedRefs=True
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -184,7 +184,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: [PC0416]}
   model: {rules: {r: [503 zero_weight]}}
 ---
-name: no backendRefs and no redirect answer 500, with ResolvedRefs=True
+name: no backendRefs and no redirect give 500, with ResolvedRefs=True
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: none, parentRefs: [{name: gw}], rules: [{}]}
@@ -214,7 +214,7 @@ given:
 expect:
   model: {endpoints: {"app:80": ["10.1.0.1:3000", "10.1.0.2:3000", "[fd00::1]:3002"]}}
 ---
-name: endpoints that are not ready serve nothing; those that serve while they terminate are kept for when nothing else is ready
+name: endpoints that are not ready get no traffic; serving, terminating ones are kept as a fallback
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80]}
@@ -232,7 +232,7 @@ expect:
   model: {endpoints: {"app:80": ["10.1.0.1:8080", "10.1.0.3:8080 draining"]}}
 ---
 # EndpointConditions field documentation: nil ready and serving are true, nil terminating is false.
-name: conditions that are not told - ready and serving are true, terminating is not
+name: unset endpoint conditions - ready and serving are true, terminating is false
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80]}
@@ -251,8 +251,8 @@ given:
 expect:
   model: {endpoints: {"app:80": ["10.1.0.1:8080", "10.1.0.2:8080", "10.1.0.3:8080", "10.1.0.4:8080 draining", "10.1.0.6:8080"]}}
 ---
-# EndpointPort.appProtocol field documentation: a hint. The Service's port decides what is spoken.
-name: an appProtocol that an EndpointSlice alone says has no effect, and is told
+# EndpointPort.appProtocol field documentation: a hint. The Service's port determines the protocol.
+name: an appProtocol set only on an EndpointSlice has no effect, and is reported
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: web, port: 80, appProtocol: http}, {name: grpc, port: 81, appProtocol: kubernetes.io/h2c}, {name: plain, port: 82}]}
@@ -288,9 +288,9 @@ given:
 expect:
   model: {endpoints: {"app:80": ["10.1.0.1:8080 for zone a for zone b", "10.1.0.2:8080 for zone b for node two", "10.1.0.3:8080"]}}
 ---
-# Service.spec.trafficDistribution field documentation, KEP-4444: the controller of EndpointSlices writes hints for it;
-# where nobody did, they are what it would have written.
-name: trafficDistribution means the zone or node of each endpoint, where no hints say another
+# Service.spec.trafficDistribution field documentation, KEP-4444: the EndpointSlice controller writes hints for it.
+# Where there are none, they default to what it would have written.
+name: trafficDistribution implies each endpoint's own zone or node, unless hints differ
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], trafficDistribution: PreferClose}
@@ -332,7 +332,7 @@ expect:
   HTTPRoute/missing: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
   model: {rules: {r: [out 1], named: [named 1], missing: ["500 backend_invalid 1"]}, endpoints: {out: ["10.2.0.1:3000", "10.2.0.2:3001"], named: ["api.test:8080"]}}
 ---
-name: what is said about a Backend's own endpoints - this machine itself, no port, fallback; and nothing about others
+name: a Backend's loopback endpoints, missing ports and fallback are reported, and nothing else
 given:
   - Backend: local
     endpoints: [{ip: {address: 127.0.0.1, port: 3000}}, {ip: {address: 10.2.0.1, port: 3000}}, {ip: {address: 127.0.0.2, port: 1}}]
@@ -347,7 +347,7 @@ expect:
   Backend/spare: {status: none, findings: [PC0509]}
   Backend/plain: {status: none, findings: []}
 ---
-name: a Backend of WebSocket is spoken to, for it is HTTP/1.1 until its upgrade, and so is one of h2c; other protocols are UnsupportedProtocol
+name: a Backend may use WebSocket or h2c; other protocols are UnsupportedProtocol
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Backend: socket, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/ws]}
@@ -362,7 +362,7 @@ expect:
   HTTPRoute/two: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/UnsupportedProtocol ~ gateway.envoyproxy.io/wss ~ without TLS}]}
   model: {rules: {r: [socket 1], h2: [clear http2 1], two: ["500 backend_invalid 1"]}}
 ---
-name: a policy guards the kind and name that it targets - not another Service, nor a Backend of the Service's name
+name: a policy applies only to the kind and name that it targets - not to another Service, nor to a Backend of the same name
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -377,7 +377,7 @@ given:
 expect:
   model: {rules: {r: ["app:80 1, other:80 1, app 1"]}, tls: {"app:80": [app.test, from System]}}
 ---
-name: a policy with a sectionName guards that port of the Service alone, and one of another namespace guards nothing here
+name: a policy with a sectionName applies only to that port, and one in another namespace does not apply
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [{name: tls, port: 443}, {name: plain, port: 80}], endpoints: ["10.1.0.1:80"]}
@@ -388,7 +388,7 @@ expect:
   BackendTLSPolicy/other/p: {ancestors: []}
   model: {rules: {r: ["app:443 1, app:80 3"]}, tls: {"app:443": [app.test, from System]}}
 ---
-name: the guard says the same in ResolvedRefs whoever asks - a reference that is guarded resolves
+name: a reference to a backend with unusable TLS still counts as resolved in ResolvedRefs
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -397,7 +397,7 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
 ---
-name: of a Backend's appProtocols one that the route can speak suffices
+name: one usable entry in a Backend's appProtocols is enough
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Backend: chat, endpoints: [{ip: {address: 10.2.0.1, port: 3000}}], appProtocols: [gateway.envoyproxy.io/ws, gateway.envoyproxy.io/wss]}
@@ -409,7 +409,7 @@ expect:
   GRPCRoute/g: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
   Backend/chat: {status: none, findings: [PC0521]}
 ---
-name: a reference with the wrong group or a misspelt kind is told what to write
+name: a reference with the wrong group or a misspelt kind gets a suggestion
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: bare, parentRefs: [{name: gw}], rules: [{backendRefs: [{kind: Backend, name: app}]}]}
@@ -420,7 +420,7 @@ expect:
   HTTPRoute/core: {parents: [{ref: gw, ResolvedRefs: False/InvalidKind ~ leave the group out}]}
   HTTPRoute/lower: {parents: [{ref: gw, ResolvedRefs: "False/InvalidKind ~ write kind: Service"}]}
 ---
-name: a port of an EndpointSlice that has not the name of its Service's port is a warning
+name: an EndpointSlice port whose name differs from its Service's port is a warning
 given:
   - {Service: shop, ports: [{name: http, port: 80}]}
   - {EndpointSlice: unnamed, labels: {kubernetes.io/service-name: shop}, addressType: IPv4, endpoints: [{addresses: [10.1.0.1]}], ports: [{port: 8080}]}

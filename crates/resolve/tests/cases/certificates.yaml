@@ -167,7 +167,7 @@ then:
   - given: [{Secret: cert, certificate: [new.test]}]
     expect: {Gateway/gw: {listeners: {a: {Programmed: True/Programmed, ResolvedRefs: True/ResolvedRefs}}}}
 ---
-name: a certificate past its end is served whole (the proxy warns)
+name: an expired certificate is still served (the proxy warns)
 given:
   - {Secret: cert, certificate: [a.test], until: 2020-01-01}
   - {Gateway: gw, listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]}
@@ -175,7 +175,7 @@ expect:
   Gateway/gw: {listeners: {tls: {Accepted: True/Accepted, Programmed: True/Programmed, ResolvedRefs: True/ResolvedRefs}}}
   model: {certificates: {gw/tls: [cert]}}
 ---
-name: certificates have no meaning where TLS is passed through, and are missing where it is ended without one
+name: certificates are ignored for TLS passthrough, and required for TLS termination
 given:
   - Gateway: gw
     listeners:

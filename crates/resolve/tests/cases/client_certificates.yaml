@@ -1,5 +1,5 @@
-# Gateway.spec.tls.frontend (FrontendTLSConfig, FrontendTLSValidation): whom clients must come from.
-name: validation for every port guards HTTPS listeners and leaves HTTP alone
+# Gateway.spec.tls.frontend (FrontendTLSConfig, FrontendTLSValidation): client certificate validation.
+name: the default validation applies to HTTPS listeners and not to HTTP ones
 given:
   - {Secret: cert, certificate: [a.test]}
   - {ConfigMap: ca, authority: [ca.test]}
@@ -83,7 +83,7 @@ expect:
       web: {Accepted: True/Accepted, Programmed: True/Programmed, ResolvedRefs: True/ResolvedRefs}
       tls: {Accepted: False/NoValidCACertificate, Programmed: False/Invalid, ResolvedRefs: False/InvalidCACertificateRef}
 ---
-name: the Gateway's demand covers its ListenerSets' HTTPS entries, and their message names nothing of the Gateway's
+name: the Gateway's validation applies to its ListenerSets' HTTPS listeners, whose messages name none of the Gateway's objects
 given:
   - {Secret: cert, certificate: [a.test]}
   - {ConfigMap: ca, authority: [ca.test]}
@@ -132,7 +132,7 @@ then:
       Gateway/gw: {Accepted: True/ListenersNotValid, listeners: {far: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}}}
       model: {clients: {gw/far: [AllowValidOnly, ca]}}
 ---
-name: AllowInsecureFallback is told on the Gateway while it is there
+name: AllowInsecureFallback is reported on the Gateway while it is set
 given:
   - {Secret: cert, certificate: [a.test]}
   - {ConfigMap: ca, authority: [ca.test]}
@@ -151,7 +151,7 @@ then:
         listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]
     expect: {Gateway/gw: {InsecureFrontendValidationMode: absent}}
 ---
-name: a listener that lets nobody in keeps its port and hostname - from broader ones, and from later objects
+name: a listener without a usable client CA keeps its port and hostname against broader listeners and later objects
 given:
   - {Secret: cert, certificate: ["*.a.test"]}
   - {ConfigMap: ca, authority: [ca.test]}
@@ -173,7 +173,7 @@ expect:
   model: {ports: {"10.0.0.1:443": [gw/fine], "10.0.0.1:8443": [gw/shut]}, certificates: {gw/fine: [cert]}}
 ---
 # GatewayBackendTLS.clientCertificateRef.
-name: all listeners of a Gateway show its client certificate to backends, those of its ListenerSets too
+name: all listeners of a Gateway and its ListenerSets present its client certificate to backends
 given:
   - {Secret: client, certificate: [client.test]}
   - Gateway: gw
@@ -204,7 +204,7 @@ then:
       Gateway/gw: {ResolvedRefs: True/ResolvedRefs}
       model: {client certificates: {gw/web: client}}
 ---
-name: without ClusterTrustBundles in the API server a reference to one is of a kind that is not known
+name: if the API server has no ClusterTrustBundles, a reference to one has an unsupported kind
 given:
   - {Secret: cert, certificate: [a.test]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}

@@ -46,7 +46,7 @@ expect:
       web: {Accepted: True/Accepted, Programmed: True/Programmed}
       dns: {Accepted: True/Accepted, Programmed: True/Programmed, supportedKinds: [UDPRoute]}
 ---
-name: inside one Gateway a protocol that is not served knocks nobody out
+name: within one Gateway an unsupported protocol makes no other listener lose
 engine: [without-http3]
 given:
   - {Secret: cert, certificate: [a.test]}
@@ -153,7 +153,7 @@ then:
       ListenerSet/a-newer: {Accepted: True/Accepted, Programmed: True/Programmed, listeners: {x: {Accepted: True/Accepted, attachedRoutes: 1}}}
       model: {ports: {"10.0.0.1:80": [a-newer/x], "10.0.0.1:8080": [gw/web]}, routes: {gw/web: [], a-newer/x: [r]}}
 ---
-name: an entry is first judged against earlier objects, then inside its own, so that of HTTP, TCP, HTTP under an HTTP Gateway only TCP loses
+name: a listener is checked against earlier objects before its own, so of HTTP, TCP, HTTP under an HTTP Gateway only TCP loses
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP, hostname: gw.test}]}
   - ListenerSet: set
@@ -219,7 +219,7 @@ expect:
       host: {Accepted: True/Accepted, Programmed: True/Programmed}
       dns: {Accepted: False/ProtocolConflict, Conflicted: True/ProtocolConflict}
 ---
-name: an entry refused for a reason of its own blocks no younger set
+name: a listener rejected for its own spec blocks no newer ListenerSet
 given:
   - {Secret: cert, certificate: [a.test]}
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -251,7 +251,7 @@ expect:
   ListenerSet/set: {listeners: {x: {Conflicted: True/HostnameConflict, Accepted: False/HostnameConflict, Programmed: False/HostnameConflict}}}
   model: {ports: {"10.0.0.1:80": [gw/web], "10.0.0.1:443": [gw/x]}}
 ---
-name: a listener whose port is in use by the engine's report stays in conflict judgement
+name: a listener whose port is reported in use still takes part in conflicts
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: web, port: 80, protocol: HTTP}]}

@@ -1,5 +1,5 @@
-# Envoy Gateway's policies have no effect yet: those that protect close their targets, the others warn.
-name: a SecurityPolicy closes the route or the rule that it names, and all of the route if there is no such rule
+# Envoy Gateway's policies are not enforced yet: security-relevant ones block their targets, and the others get a warning.
+name: a SecurityPolicy blocks the route or the rule that it names, and the whole route if there is no such rule
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -25,7 +25,7 @@ then:
       HTTPRoute/r: {parents: [{ref: gw/web, portcullis.dev/PolicyNotApplied: absent}]}
       model: {rules: {r: [app:80 1, app:80 1]}}
 ---
-name: a policy on a Gateway closes its ListenerSets and its routes below HTTP, one on a listener that listener alone
+name: a policy on a Gateway blocks its ListenerSets and L4 routes, and one on a listener only that listener
 given:
   - Gateway: gw
     allowedListeners: {namespaces: {from: Same}}
@@ -49,7 +49,7 @@ then:
         listener filters: {gw/web: 500 filter_unresolved}
         shares: {gw/web: {}, set/web: {}, gw/tcp: {t: app:80 1}}
 ---
-name: selectors close by label, in other namespaces only with a grant, and everything if they are invalid
+name: selectors block by label, in other namespaces only with a grant, and everything if they are invalid
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
   - {HTTPRoute: a, labels: {auth: sso}, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
@@ -68,7 +68,7 @@ then:
   - given: [{SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
     expect: {model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved], c: [redirect 302]}}}
 ---
-name: a ClientTrafficPolicy closes the TLS listeners whose clients it validates or whose floor it raises
+name: a ClientTrafficPolicy blocks the TLS listeners whose clients it validates or whose minimum version it raises
 given:
   - Gateway: gw
     listeners:
@@ -110,7 +110,7 @@ expect:
   SecurityPolicy/p: {status: none, findings: []}
   model: {listener filters: {}}
 ---
-name: a rejected policy closes its targets, and its last good version keeps closing its own
+name: a rejected policy blocks its targets, and its last good version keeps blocking its own
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: a, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}

@@ -1,5 +1,5 @@
 # EnvoyProxies of gateway.envoyproxy.io: docs/reference/semantics.md 1.4, 2.3; docs/reference/envoy-proxy.md.
-name: a class and a Gateway take an EnvoyProxy as their parameters, and it tells for each of them how it fares
+name: an EnvoyProxy used by a class and a Gateway has a status entry for each
 given:
   - {EnvoyProxy: infra/p, preserveRouteOrder: true}
   - {GatewayClass: tuned, parametersRef: &p {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: infra, name: p}}
@@ -20,7 +20,7 @@ then:
   - given: [{EnvoyProxy: infra/p, preserveRouteOrder: false}]
     expect: {model: {route order: {gx/web: as written}}}
 ---
-name: a reference to an EnvoyProxy that does not exist refuses whoever has it, until there is one (InvalidParameters)
+name: a reference to a missing EnvoyProxy is InvalidParameters until it exists
 given:
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: infra, name: p}}
   - {Gateway: gx, gatewayClassName: tuned, listeners: [{name: web, port: 81, protocol: HTTP}]}
@@ -46,7 +46,7 @@ expect:
   GatewayClass/tuned: {Accepted: True/Accepted}
   EnvoyProxy/p: {ancestors: [{ref: tuned, Accepted: True/Accepted}]}
 ---
-name: under our own controllerName a field of another engine is InvalidParameters, on the EnvoyProxy and on whoever uses it
+name: under our own controllerName a field of another engine is InvalidParameters, on the EnvoyProxy and on its users
 given:
   - {EnvoyProxy: p, extraArgs: [--disable-extensions], bootstrap: {value: "admin: {}"}, concurrency: 2}
   - Gateway: gw
@@ -64,7 +64,7 @@ then:
       EnvoyProxy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}], findings: []}
       Gateway/gw: {Accepted: True/Accepted, Programmed: True/Programmed}
 ---
-name: what is about the process has an effect where it governs all Gateways
+name: process-wide fields take effect if they apply to all Gateways
 given:
   - {EnvoyProxy: p, concurrency: 2}
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
@@ -97,7 +97,7 @@ expect:
     ancestors: [{ref: tuned, Accepted: True/Accepted, Warning: True/DeprecatedField ~ spec.telemetry.tracing.provider.host}]
     findings: [PC0353, PC0355, PC0354, PC0352, PC0363, PC0357, PC0354]
 ---
-name: what merely repeats a default is not told
+name: a value equal to the default is not reported
 given:
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - {EnvoyProxy: p, mergeGateways: false, preserveRouteOrder: false, logging: {level: {default: warn}}}
@@ -107,7 +107,7 @@ then:
   - given: [{EnvoyProxy: p, logging: {level: {default: debug}}}]
     expect: {EnvoyProxy/p: {ancestors: [{ref: tuned, Accepted: True/Accepted}], findings: [PC0354]}}
 ---
-name: values that the CRD admits and that mean nothing are InvalidParameters
+name: invalid values that the CRD accepts are InvalidParameters
 given:
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - {EnvoyProxy: p, routingType: Pod, backendTLS: {clientCertificateRef: {name: c, namespace: other}}}
@@ -115,13 +115,13 @@ expect:
   GatewayClass/tuned: {Accepted: False/InvalidParameters ~ routingType ~ clientCertificateRef}
   EnvoyProxy/p: {ancestors: [{ref: tuned, Accepted: False/InvalidParameters}], findings: [PC0358, PC0354]}
 ---
-name: an EnvoyProxy that nothing of ours uses has no status, and says so
+name: an unused EnvoyProxy has no status, and gets a warning
 given:
   - {EnvoyProxy: p, preserveRouteOrder: false}
 expect:
   EnvoyProxy/p: {status: none, findings: [PC0356]}
 ---
-name: in a cluster the classes of other controllers are none of ours, nor is what their EnvoyProxies say
+name: in a cluster, other controllers' classes and their EnvoyProxies are ignored
 engine: [cluster]
 given:
   - {GatewayClass: vendor, controllerName: gateway.envoyproxy.io/gatewayclass-controller, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
@@ -129,7 +129,7 @@ given:
 expect:
   EnvoyProxy/p: {status: none, findings: [PC0356]}
 ---
-name: the entry of a Gateway that is gone, or that is ours and uses the EnvoyProxy no longer, is to go; that of another's stays
+name: the entry of a deleted Gateway, or of a managed one that no longer uses the EnvoyProxy, is removed; another controller's stays
 engine: [cluster]
 given:
   - {GatewayClass: vendor, controllerName: gateway.envoyproxy.io/gatewayclass-controller}
@@ -167,7 +167,7 @@ then:
   - given: [{EnvoyProxy: own, preserveRouteOrder: false, mergeType: JSONMerge}]
     expect: {model: {route order: {}}}
 ---
-name: two EnvoyProxies that do not make a valid one refuse the Gateway
+name: two EnvoyProxies whose merge is invalid make the Gateway invalid
 given:
   - {EnvoyProxy: class, backendTLS: {ciphers: [ECDHE-ECDSA-AES128-GCM-SHA256]}}
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: class}}
@@ -179,7 +179,7 @@ given:
 expect:
   Gateway/gw: {Accepted: False/InvalidParameters ~ default/own over ~ default/class ~ ciphers}
 ---
-name: ipFamily chooses among the addresses of a Gateway that names none; those that it names stay
+name: ipFamily filters the default addresses but not those that a Gateway requests
 given:
   - {EnvoyProxy: p, ipFamily: IPv6}
   - &gw
@@ -205,7 +205,7 @@ then:
     reports: {addresses: ["10.0.0.1"]}
     expect: {Gateway/gw: {addresses: [], Programmed: False/AddressNotAssigned}}
 ---
-name: backendTLS.clientCertificateRef is what a Gateway shows that names no certificate for backends itself
+name: backendTLS.clientCertificateRef is the default client certificate of a Gateway
 given:
   - {Secret: ours, certificate: [ours.test]}
   - {Secret: theirs, certificate: [theirs.test]}
@@ -232,7 +232,7 @@ then:
       Gateway/gw: {Accepted: True/Accepted, ResolvedRefs: False/InvalidClientCertificateRef ~ ours}
       model: {client certificates: {}}
 ---
-name: Gateways of a class that merges them are as one, whose older member's listener stays (semantics 1.5)
+name: merged Gateways act as one, and the older Gateway's listener wins a conflict (semantics 1.5)
 given:
   - {EnvoyProxy: p, mergeGateways: true}
   - {GatewayClass: tuned, parametersRef: &p {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
@@ -295,7 +295,7 @@ expect:
   Gateway/gx: {Accepted: True/Accepted}
   EnvoyProxy/q: {findings: [PC0359]}
 ---
-name: access logs are those of the EnvoyProxy's settings, in JSON to standard output where it says nothing of them
+name: access logs follow the EnvoyProxy's settings, and default to JSON on standard output
 given:
   - EnvoyProxy: p
     telemetry:
@@ -323,7 +323,7 @@ then:
   - given: [{EnvoyProxy: p, telemetry: {accessLog: {disable: true, settings: [{sinks: [{type: File, file: {}}]}]}}}]
     expect: {model: {access logs: {"gx/raw": [everything json > /dev/stdout]}}}
 ---
-name: an operator that nobody knows is InvalidParameters; one that this engine does not know, and what it does not log, are told
+name: an unknown operator is InvalidParameters; operators and log types that this engine lacks are reported
 given:
   - EnvoyProxy: p
     telemetry: {accessLog: {settings: [{format: {type: JSON, json: {a: "%NO_SUCH%"}}, sinks: [{type: File, file: {}}]}]}}
@@ -351,7 +351,7 @@ expect:
   model:
     access logs: {gx/web: [everything text > /dev/stdout, attempts json > /tmp/upstream]}
 ---
-name: an argument that Portcullis gives itself is InvalidParameters, with its name
+name: an argument that Portcullis sets itself is InvalidParameters, with its name
 engine: [envoy]
 given:
   - {EnvoyProxy: p, extraArgs: [--log-path, /tmp/envoy.log, "--base-id 7"]}
@@ -362,7 +362,7 @@ expect:
   EnvoyProxy/p: {findings: [PC0358, PC0354]}
   Gateway/gw: {Accepted: False/InvalidParameters ~ base-id}
 ---
-name: with routingType Service requests go to the Service's own address, if it has one and all Gateways are governed alike
+name: with routingType Service requests go to the cluster IP, if there is one and all Gateways agree
 given:
   - {EnvoyProxy: p, routingType: Service}
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}

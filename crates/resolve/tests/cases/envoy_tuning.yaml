@@ -17,7 +17,7 @@ expect:
           - {filter: envoy.filters.http.grpc_stats, place: {before: envoy.filters.http.ext_authz}}
           - {filter: envoy.filters.http.header_mutation, place: {after: envoy.filters.http.ext_authz}}
 then:
-  # Listeners of one port share their filters: what governs some Gateways alone has no effect.
+  # Listeners of one port share their filters, so a setting for only some Gateways has no effect.
   - given: [{Gateway: gx, listeners: [{name: web, port: 81, protocol: HTTP}]}]
     expect: {EnvoyProxy/p: {findings: [PC0354]}, model: {tuning: {}}}
 ---
@@ -35,7 +35,7 @@ then:
   - given: [{EnvoyProxy: p, filterOrder: [{name: envoy.filters.http.cors, after: envoy.filters.http.cors}]}]
     expect: {GatewayClass/tuned: {Accepted: False/InvalidParameters ~ filterOrder ~ http.cors}}
 ---
-name: filters that would each come before the other are InvalidParameters, whichever is moved last
+name: a cycle in filterOrder is InvalidParameters, whichever move is last
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -54,7 +54,7 @@ expect:
   Gateway/gw: {Accepted: False/InvalidParameters ~ filterOrder ~ http.cors}
   model: {ports: {}}
 ---
-name: what is counted, and what a request's identifier has to do with traces
+name: optional statistics, and the use of request IDs for tracing
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -119,7 +119,7 @@ given:
 expect:
   GatewayClass/tuned: {Accepted: "False/InvalidParameters ~ matches[0].value ~ minContentLength must be from 30"}
 ---
-name: traces go to the first backend that can be used, and to nobody while there is none
+name: traces go to the first usable backend, and nowhere if there is none
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -170,7 +170,7 @@ then:
       Gateway/gw: {Accepted: True/Accepted, Programmed: True/Programmed}
       model: {endpoints: {}, tuning: {}}
 ---
-name: shares are those of requests without a decision, of those that ask for it, and of all together
+name: random, client and overall sampling rates
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -198,7 +198,7 @@ expect:
           tags: {}
           spanNames: null
 ---
-name: of the backends of a service for telemetry one alone is used, whatever their shares, and none stands in for another
+name: only one backend of a telemetry service is used, whatever the weights, and there is no fallback
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -216,7 +216,7 @@ expect:
   EnvoyProxy/p: {findings: [PC0352]}
   model: {access logs: {gw/web: ["everything json > requests of default/p to used:80 records of default/p to used:80"]}}
 ---
-name: telemetry in another namespace needs a grant, and Zipkin knows an Envoy by its cluster alone
+name: telemetry in another namespace needs a grant, and Zipkin gets only Envoy's cluster name
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -254,7 +254,7 @@ then:
               tags: {}
               spanNames: null
 ---
-name: a tag or span name that means nothing is InvalidParameters
+name: an invalid tag or span name is InvalidParameters
 engine: [envoy]
 given:
   - EnvoyProxy: p
@@ -297,7 +297,7 @@ then:
       EnvoyProxy/p: {findings: [PC0362]}
       model: {access logs: {gw/web: ["everything json > /tmp/a.log records of default/p to otel:4317"]}}
 ---
-name: what is offered to backends is the EnvoyProxy's where neither a policy nor a Backend says it, on either engine
+name: backendTLS supplies the settings that neither a policy nor a Backend sets, on either engine
 given:
   - EnvoyProxy: p
     backendTLS: {minVersion: "1.3", alpnProtocols: [h2], ecdhCurves: [P-384], signatureAlgorithms: [ecdsa_secp384r1_sha384]}
@@ -313,7 +313,7 @@ expect:
   EnvoyProxy/p: {findings: []}
   model: {backend options: {"gw/web to app:443": {alpn: [H2], versions: [V1_3, V1_3], curves: [P384], signatures: [EcdsaSecp384r1Sha384]}}}
 then:
-  # The versions are one thing: what a policy says of one is not mixed with what the EnvoyProxy says of the other.
+  # The versions go together: a policy that sets one takes neither from the EnvoyProxy.
   - given:
       - BackendTLSPolicy: t
         targetRefs: [{group: "", kind: Service, name: app}]
@@ -350,7 +350,7 @@ expect:
   EnvoyProxy/p: {findings: [PC0613]}
   Backend/app: {findings: [PC0613]}
 ---
-name: formats of telemetry that Envoy alone has are named
+name: Envoy-only telemetry formats are reported
 given:
   - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -370,7 +370,7 @@ then:
   - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Gzip, gzip: {}}}}}}]
     expect: {EnvoyProxy/p: {findings: []}}
 ---
-name: a header that no call to a collector can have is InvalidParameters; the end of a block of YAML is no fault
+name: an invalid collector header is InvalidParameters; a trailing newline from a YAML block is allowed
 given:
   - {GatewayClass: portcullis, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}

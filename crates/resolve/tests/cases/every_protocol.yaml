@@ -113,7 +113,7 @@ expect:
       https: {Conflicted: True/ProtocolConflict, Accepted: False/ProtocolConflict}
       tcp: {Conflicted: True/ProtocolConflict, Accepted: False/ProtocolConflict}
 ---
-name: of HTTP, TCP, HTTP in a set under an HTTP Gateway only TCP loses, for it is judged against the Gateway first
+name: of HTTP, TCP, HTTP in a ListenerSet of an HTTP Gateway only TCP loses, because the Gateway is checked first
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP, hostname: gw.test}]}
   - ListenerSet: set
@@ -127,7 +127,7 @@ expect:
       raw: {Conflicted: True/ProtocolConflict, Accepted: False/ProtocolConflict, Programmed: False/ProtocolConflict}
       b: {Accepted: True/Accepted, Programmed: True/Programmed}
 ---
-name: a group that knocked itself out blocks no later set, on any of its ports and hostnames
+name: listeners that all lost to each other block no later ListenerSet, on any of their ports and hostnames
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 81, protocol: HTTP}]}
   - {ListenerSet: first, created: 2026-01-01, parentRef: {name: gw}, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}, {name: raw, port: 80, protocol: TCP}]}
@@ -137,7 +137,7 @@ expect:
   ListenerSet/second: {Accepted: True/Accepted, Programmed: True/Programmed, listeners: {web: {Accepted: True/Accepted, Programmed: True/Programmed}}}
   model: {ports: {"10.0.0.1:80": [second/web], "10.0.0.1:81": [gw/web]}}
 ---
-name: inside a Gateway that knocked itself out on a port, a set gets the port only if the Gateway has another listener
+name: if a Gateway's listeners on a port all lost to each other, a ListenerSet gets the port only if the Gateway has another listener
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}, {name: raw, port: 80, protocol: TCP}, {name: alt, port: 81, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -167,7 +167,7 @@ given:
 expect:
   Gateway/gw: {Accepted: True/Accepted, findings: [PC0336], listeners: {tls: {Accepted: True/Accepted, Programmed: True/Programmed, ResolvedRefs: True/ResolvedRefs}}}
 ---
-name: TLS that ends here without a usable certificate is as HTTPS without one
+name: TLS termination without a usable certificate behaves like HTTPS without one
 given:
   - {Gateway: gw, listeners: [{name: tls, port: 443, protocol: TLS, tls: {certificateRefs: [{name: missing}]}}]}
 expect:

@@ -1,4 +1,4 @@
-# What is invalid keeps the traffic that it covers and refuses it: nothing falls through to something unprotected.
+# An invalid object keeps the traffic that it covers and fails it, so nothing falls through to an unprotected route.
 name: a route that is invalid as a whole keeps its matches and does not count as attached
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -29,7 +29,7 @@ then:
   - remove: [HTTPRoute/admin]
     expect: {model: {routes: {gw/web: []}}}
 ---
-name: an invalid match of a protected rule takes what can be read of it, that of an open rule nothing
+name: an invalid match of a protected rule is widened to its valid parts; that of an unprotected rule is dropped
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - HTTPRoute: protected
@@ -43,7 +43,7 @@ given:
 expect:
   model: {matches: {protected: [[RegularExpression /admin/.*, PathPrefix /api/ POST]]}}
 ---
-name: a listener with an invalid TLS floor and a rejected ListenerSet keep their hostnames from a broader listener
+name: a listener with an invalid minimum TLS version and a rejected ListenerSet keep their hostnames from a broader listener
 given:
   - Gateway: gw
     allowedListeners: {namespaces: {from: Same}}

@@ -1,4 +1,4 @@
-# Each Gateway has engines of its own, whose network is theirs: they bind the listeners' ports on the unspecified address,
+# Each Gateway has its own proxies in their own network. They bind the listeners' ports on the wildcard address,
 # whatever other Gateways do, and are reached by the fleet's Services.
 name: Gateways of fleets never share a port, though they listen on the same one
 engine: [fleets, serving]
@@ -11,7 +11,7 @@ expect:
   Gateway/b: {Accepted: True/Accepted, Programmed: True/Programmed, addresses: [lb.example], listeners: {web: {Accepted: True/Accepted, Programmed: True/Programmed}}}
   model: {ports: {}, fleets: {Gateway/a: {"0.0.0.0:80": [a/web]}, Gateway/b: {"0.0.0.0:80": [b/web]}}}
 ---
-name: what one fleet binds is nothing to another
+name: one fleet's bind reports do not affect another
 engine: [fleets, serving]
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -28,14 +28,14 @@ then:
     expect:
       Gateway/a: {Programmed: False/Invalid, listeners: {web: {Accepted: False/PortUnavailable, Programmed: False/PortUnavailable}}}
 ---
-name: until an engine of the fleet has said so, nobody knows
+name: a listener is pending until a proxy of its fleet reports
 engine: [fleets, serving]
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:
   Gateway/a: {Programmed: Unknown/Pending, listeners: {web: {Programmed: Unknown/Pending}}}
 ---
-name: merged Gateways have one fleet, which is their class's, and meet there
+name: merged Gateways share their class's fleet, and can conflict there
 engine: [fleets, serving]
 given:
   - {EnvoyProxy: p, mergeGateways: true}
@@ -52,7 +52,7 @@ expect:
       GatewayClass/merging: {"0.0.0.0:80": [a/web], "0.0.0.0:81": [b/alt]}
       Gateway/c: {"0.0.0.0:80": [c/web]}
 ---
-name: ipFamily says what the engines bind, IPv4 unless it does
+name: ipFamily selects what the proxies bind, by default IPv4
 engine: [fleets]
 given:
   - {EnvoyProxy: p, ipFamily: DualStack}
@@ -60,7 +60,7 @@ given:
 expect:
   model: {fleets: {Gateway/a: {"0.0.0.0:80": [a/web], "[::]:80": [a/web]}}}
 ---
-name: where a fleet is reached is not known before it has a Service, which may have no address
+name: a fleet's addresses are unknown until it has a Service, which may have no address
 engine: [fleets]
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -72,7 +72,7 @@ then:
     expect:
       Gateway/a: {Programmed: False/AddressNotAssigned, addresses: []}
 ---
-name: an address that is asked for is one of the fleet's Services or nobody's
+name: a requested address must be one of the fleet's Services
 engine: [fleets]
 given:
   - {Gateway: a, addresses: [{value: 192.0.2.7}], listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -88,7 +88,7 @@ then:
       Gateway/a: {Programmed: True/Programmed, addresses: [192.0.2.7]}
       model: {fleets: {Gateway/a: {"0.0.0.0:80": [a/web]}}}
 ---
-name: what the engine refuses is told on the objects it came from, in its words
+name: an engine's rejection is reported, with its message, on the objects that it came from
 engine: [fleets]
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -102,7 +102,7 @@ then:
     expect:
       HTTPRoute/r: {parents: [{ref: a, Accepted: True/Accepted, portcullis.dev/Refused: absent}]}
 ---
-name: a listener that the engine refuses is accepted and not programmed, with the engine's words
+name: a listener that the engine rejects is accepted but not programmed, with the engine's message
 engine: [fleets, serving]
 given:
   - {Gateway: a, listeners: [{name: web, port: 80, protocol: HTTP}, {name: alt, port: 81, protocol: HTTP}]}

@@ -1,4 +1,4 @@
-name: a class of ours is Accepted, and SupportedVersion from files (GatewayClass.status.conditions)
+name: a managed class is Accepted, and SupportedVersion from files (GatewayClass.status.conditions)
 expect:
   GatewayClass/portcullis: {Accepted: True/Accepted, SupportedVersion: True/SupportedVersion}
 ---
@@ -69,7 +69,7 @@ expect:
   GatewayClass/other: {Accepted: True/Accepted}
   Gateway/gw: {Accepted: True/Accepted, Programmed: True/Programmed}
 ---
-name: from files any vendor's class is ours, and its parameters are passed over with a warning
+name: from files any vendor's class is managed, and its parameters are ignored with a warning
 given:
   - {GatewayClass: vendor, controllerName: acme.io/controller, parametersRef: {group: acme.io, kind: Parameters, name: p}}
   - {Gateway: gw, gatewayClassName: vendor, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -77,13 +77,13 @@ expect:
   GatewayClass/vendor: {Accepted: True/Accepted, findings: [PC0302]}
   Gateway/gw: {Accepted: True/Accepted, Programmed: True/Programmed, findings: []}
 ---
-name: under our own controllerName an unknown parametersRef refuses the class (GatewayClassReasonInvalidParameters)
+name: under our own controllerName an unknown parametersRef makes the class invalid (GatewayClassReasonInvalidParameters)
 given:
   - {GatewayClass: ours, parametersRef: {group: acme.io, kind: Parameters, name: p}}
 expect:
   GatewayClass/ours: {Accepted: False/InvalidParameters, SupportedVersion: True/SupportedVersion}
 ---
-name: a Gateway of a refused class stays Pending and, without last good settings, serves nothing
+name: a Gateway of an invalid class stays Pending and, without last good settings, serves nothing
 given:
   - {GatewayClass: ours, parametersRef: {group: acme.io, kind: Parameters, name: p}}
   - {Gateway: gw, gatewayClassName: ours, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -91,7 +91,7 @@ expect:
   Gateway/gw: {Accepted: Unknown/Pending, Programmed: Unknown/Pending}
   model: {ports: {}}
 ---
-name: in a cluster a class of another controllerName, and its Gateways and routes, are none of our business
+name: in a cluster a class of another controllerName is ignored, with its Gateways and routes
 engine: [cluster]
 given:
   - {GatewayClass: vendor, controllerName: acme.io/controller}
@@ -119,7 +119,7 @@ then:
       Gateway/gw: {status: none}
       model: {ports: {}}
 ---
-name: a class supports the version if every CRD is of a release that is known, and is accepted all the same (GatewayClassConditionStatusSupportedVersion)
+name: SupportedVersion is True only if every CRD has a supported version, and does not affect Accepted (GatewayClassConditionStatusSupportedVersion)
 engine: [cluster]
 reports: {bundle versions: {GatewayClass: v1.4.0, Gateway: v1.7.1, HTTPRoute: v1.6.0-rc.1}}
 expect:

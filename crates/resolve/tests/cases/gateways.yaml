@@ -1,4 +1,4 @@
-name: all is well with a Gateway (GatewayConditionType)
+name: a valid Gateway (GatewayConditionType)
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
 expect:

@@ -1,5 +1,5 @@
 # ReferenceGrant: "Support: Core"; a reference into another namespace works while a grant there permits it, and no longer.
-name: every reference that a grant permits ends with it, with the same message as if nothing were there, and comes back with it
+name: deleting a grant breaks each reference that it permitted, with the same message as for a missing target, and restoring it repairs them
 given:
   - {Secret: other/cert, certificate: [a.test]}
   - {Secret: other/client, certificate: [client.test]}

@@ -1,4 +1,4 @@
-# GRPCRoutes: GRPCRouteRule, GRPCRouteMatch, GRPCMethodMatch. But for their matches they mean what HTTPRoutes mean.
+# GRPCRoutes: GRPCRouteRule, GRPCRouteMatch, GRPCMethodMatch. Apart from matches they resolve like HTTPRoutes.
 name: a listener takes HTTPRoutes and GRPCRoutes unless it says which, and counts both
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}, {name: only, port: 81, protocol: HTTP, allowedRoutes: {kinds: [{kind: GRPCRoute}]}}]}
@@ -13,7 +13,7 @@ expect:
   GRPCRoute/grpc: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: []}
   model:
     routes: {gw/web: [grpc, http], gw/only: [grpc]}
-    # The route decides what is spoken to a backend that does not say.
+    # The route determines the protocol of a backend without appProtocol.
     rules: {http: ["app:80 1"], grpc: ["app:80 http2 1"]}
 ---
 name: a rule without matches takes every call; names that are absent are any
@@ -67,7 +67,7 @@ expect:
     rules: {r: ["app:80 http2 1"], extension: [500 filter_unresolved]}
     filters: {r: [["request headers set x-set=s, add x-add=a, remove x-gone", "response headers set x-answer=s"]], extension: [[]]}
 ---
-name: a rule that cannot be understood is dropped alone, and its calls fail
+name: an invalid rule is dropped alone, and its calls fail
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80]}
@@ -84,7 +84,7 @@ expect:
   GRPCRoute/all: {parents: [{ref: gw, Accepted: False/UnsupportedValue}]}
   model: {rules: {some: ["app:80 http2 1", 500 rule_invalid]}}
 ---
-name: backends are judged as those of HTTPRoutes; only what speaks HTTP/2 can be spoken to
+name: backends resolve as for HTTPRoutes, but must support HTTP/2
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - Service: app

@@ -52,7 +52,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}]}
   Gateway/gw: {listeners: {web: {attachedRoutes: 1}}}
 ---
-name: an IP address as hostname is let in, matches nothing, and is a finding
+name: an IP address as hostname is admitted, matches nothing, and is reported
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, hostname: 10.0.0.1}]}
   - {HTTPRoute: r, hostnames: [10.0.0.1], parentRefs: [{name: gw}]}
@@ -60,7 +60,7 @@ expect:
   Gateway/gw: {Accepted: True/Accepted, findings: [PC0334]}
   HTTPRoute/r: {findings: [PC0334, PC0415]}
 ---
-name: all listeners of a port stand in the model, so that the most specific one alone serves a host (isolation), and 421 can be told
+name: all listeners of a port are in the model, for listener isolation and 421 responses
 given:
   - Gateway: gw
     listeners:

@@ -1,4 +1,4 @@
-# One bad object harms itself alone, and says so on itself.
+# A bad object affects only its own traffic, and its own status reports it.
 name: a bad listener, certificate, route and rule leave everything else served
 given:
   - {Secret: good, certificate: [good.test]}
@@ -48,7 +48,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, PartiallyInvalid: True/UnsupportedValue ~ Dropped Rule}]}
   model: {rules: {r: [500 rule_invalid, "app:80 1"]}, matches: {r: [["PathPrefix /a/"], ["PathPrefix /"]]}}
 ---
-name: an unrelated object changes nothing that is said or served
+name: an unrelated object changes no status and nothing in the model
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -80,7 +80,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidKind}]}
   model: {rules: {r: ["500 filter_unresolved 1, app:80 3"]}}
 ---
-name: header matches whose values cannot be in a header are let be, for they match nothing
+name: header matches whose values cannot occur in a header are kept, since they match nothing
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{matches: [{headers: [{name: x, value: "a b"}]}]}]}
@@ -97,14 +97,14 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/IncompatibleFilters, ResolvedRefs: False/BackendNotFound}]}
 ---
-name: of a route refused by its parent and by its rules the parent's reason is told, and it is refused either way
+name: a route rejected by both its parent and its rules shows the parent's reason
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
   - {HTTPRoute: r, hostnames: [b.test], parentRefs: [{name: gw}], rules: [{matches: [{path: {type: RegularExpression, value: "("}}]}]}
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/NoMatchingListenerHostname}]}
 ---
-name: PartiallyInvalid is said under accepted parents alone
+name: PartiallyInvalid is set only for parents that accept the route
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
   - HTTPRoute: r

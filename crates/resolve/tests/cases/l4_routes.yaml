@@ -33,7 +33,7 @@ expect:
   Gateway/gw: {listeners: {one: {attachedRoutes: 2}, two: {attachedRoutes: 2}, web: {attachedRoutes: 0}}}
   model: {routes: {gw/one: [all, section], gw/two: [all, port], gw/web: []}}
 ---
-name: a backend that leads nowhere keeps its share, which is closed; an appProtocol is not a TCPRoute's business
+name: an unresolved backend keeps its share, whose connections are closed; a TCPRoute ignores appProtocol
 given:
   - {Gateway: gw, listeners: [{name: tcp, port: 9000, protocol: TCP}]}
   - {Service: app, ports: [{name: tcp, port: 9000, appProtocol: kubernetes.io/h2c}, {port: 53, name: dns, protocol: UDP}], endpoints: ["10.1.0.1:9000"]}
@@ -45,7 +45,7 @@ expect:
   TCPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound ~ missing ~ ReferenceGrant ~ UDP}]}
   model: {shares: {gw/tcp: {r: "app:9000 7, 500 backend_invalid 2, 500 backend_invalid 1, 500 backend_invalid 1"}}}
 ---
-name: a ReferenceGrant opens a backend of another namespace, and closes it with its end
+name: a ReferenceGrant permits a backend in another namespace until it is deleted
 given:
   - {Gateway: gw, listeners: [{name: tcp, port: 9000, protocol: TCP}]}
   - {Service: other/app, ports: [9000], endpoints: ["10.1.0.1:9000"]}
@@ -104,7 +104,7 @@ given:
 expect:
   Gateway/gw: {listeners: {tls: {Accepted: True/Accepted, ResolvedRefs: False/InvalidRouteKinds, supportedKinds: [TLSRoute]}}}
 ---
-name: no application protocol is offered where TLS carries no requests, unless an option names one
+name: a TLS listener offers no ALPN unless an option sets it
 given:
   - {Secret: cert, certificate: [a.test]}
   - Gateway: gw

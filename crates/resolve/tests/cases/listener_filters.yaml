@@ -42,7 +42,7 @@ then:
   - given: [{Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}]
     expect: {model: {listener filters: {}, endpoints: {}}}
 ---
-name: a reference that leads nowhere is InvalidListenerFilterRef, by the index of its filter, and every request gets 500 until it leads somewhere
+name: an unresolved reference is InvalidListenerFilterRef, with its filter's index, and every request gets 500 until it resolves
 given:
   - Gateway: gw
     listeners:
@@ -73,7 +73,7 @@ then:
         listener filters: {gw/web: ['auth by there, sees [] and 0 bytes, at "", adds []', 'auth by absent, sees [] and 0 bytes, at "", adds []']}
         endpoints: {"there:80": ["10.1.0.1:80"], "absent:80": ["10.1.0.2:80"]}
 ---
-name: kinds of backends and of extensions that nobody knows, and backends that nobody may lead to, are InvalidListenerFilterRef too
+name: unknown backend and extension kinds, and unusable backends, are InvalidListenerFilterRef too
 given:
   - Gateway: gw
     allowedListeners: {namespaces: {from: Same}}
@@ -124,7 +124,7 @@ then:
       Gateway/gw: {listeners: {web: {ResolvedRefs: False/RefNotPermitted}}}
       ListenerSet/set: {listeners: {web: {ResolvedRefs: True/ResolvedRefs}}}
 ---
-name: filters where there are no requests are InvalidListenerFilter; on entries of a ListenerSet admission lets them through
+name: filters on L4 listeners are InvalidListenerFilter; admission allows them on ListenerSets
 given:
   - {Secret: cert, certificate: [a.test]}
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -143,7 +143,7 @@ expect:
       https: {Accepted: True/Accepted, Programmed: True/Programmed}
   model: {ports: {"10.0.0.1:80": [gw/web], "10.0.0.1:83": [set/https]}}
 ---
-name: a filter that cannot be understood is InvalidListenerFilter, by its index; the listener keeps its hosts and answers 500, or a broader one would serve them unfiltered
+name: an invalid filter is InvalidListenerFilter, with its index; the listener keeps its hosts and responds with 500, so that no broader one serves them unfiltered
 given:
   - Gateway: gw
     listeners:
@@ -169,7 +169,7 @@ expect:
     findings: [PC0312, PC0337]
   model: {ports: {"10.0.0.1:80": [gw/all, gw/guarded]}, listener filters: {gw/guarded: 500 filter_unresolved}}
 ---
-name: a filter that would change the host is told that it does not
+name: a filter that would change Host gets a warning
 given:
   - Gateway: gw
     listeners: [{name: web, port: 80, protocol: HTTP, filters: {requests: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {allowedResponseHeaders: [Host, x-user]}, backendRef: {name: auth, port: 80}}}]}}]
@@ -177,7 +177,7 @@ given:
 expect:
   Gateway/gw: {listeners: {web: {Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}}, findings: [PC0339]}
 ---
-name: a BackendTLSPolicy stands on the Gateways whose listeners' filters lead to its target, and governs them
+name: a BackendTLSPolicy applies to the backends of listener filters, and their Gateways are its ancestors
 given:
   - Gateway: gw
     allowedListeners: {namespaces: {from: Same}}

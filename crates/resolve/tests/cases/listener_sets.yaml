@@ -1,5 +1,5 @@
 # GEP-1713; ListenerSetSpec, Gateway.spec.allowedListeners, Gateway.status.attachedListenerSets.
-name: allowedListeners defaults to None - an unwelcome set is NotAllowed on both conditions
+name: allowedListeners defaults to None - a ListenerSet is then NotAllowed on both conditions
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
@@ -74,7 +74,7 @@ expect:
   Gateway/gw: {findings: []}
   ListenerSet/set: {Accepted: True/Accepted}
 ---
-name: the set of a Gateway that is not accepted is ParentNotAccepted and serves nothing, its routes are judged and counted
+name: the ListenerSet of a Gateway that is not accepted is ParentNotAccepted and serves nothing, but its routes get a status and are counted
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: bad, port: 80, protocol: INVALID}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
@@ -88,7 +88,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: set, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
   model: {ports: {}}
 ---
-name: the set of a Gateway whose parameters or addresses refuse it is ParentNotAccepted
+name: the ListenerSet of a Gateway with invalid parameters or addresses is ParentNotAccepted
 given:
   - Gateway: a
     infrastructure: {parametersRef: {group: acme.io, kind: P, name: p}}
@@ -168,7 +168,7 @@ expect:
   ListenerSet/foreign: {status: none}
   ListenerSet/kind: {status: none}
 ---
-name: a set that loses its parent has nothing said about it any more
+name: a ListenerSet that loses its parent loses its status
 given:
   - {Gateway: gw, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: x, port: 81, protocol: HTTP}]}
@@ -249,7 +249,7 @@ expect:
       - {ref: gw, Accepted: False/NoMatchingListenerHostname}
       - {ref: set, Accepted: True/Accepted}
 ---
-name: a grant to kind ListenerSet is one thing, to kind Gateway another, and neither inherits
+name: grants to ListenerSets and to Gateways are independent
 given:
   - {Secret: certs/cert, certificate: [a.test]}
   - ReferenceGrant: certs/g

@@ -46,7 +46,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
   model: {rules: {r: ["500 backend_invalid 1", "app:80 1"]}}
 ---
-name: a regular expression that is none is an invalid value
+name: a malformed regular expression is an invalid value
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{matches: [{path: {type: RegularExpression, value: "/a("}}]}]}
@@ -70,7 +70,7 @@ expect:
     rules: {r: ["500 rule_invalid", "app:80 1"]}
     matches: {r: [["RegularExpression /admin/()()().{1,}"], ["RegularExpression /user/.{1,900}"]]}
 ---
-name: what only one of the engines' dialects knows (look-around, back-references, Unicode classes) is an invalid value, in paths, headers and queries
+name: regular expression features that only one engine has (look-around, back-references, Unicode classes) are invalid in paths, headers and queries
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: look, parentRefs: [{name: gw}], rules: [{matches: [{path: {type: RegularExpression, value: "/(?=a)"}}]}]}

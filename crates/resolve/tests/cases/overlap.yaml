@@ -77,7 +77,7 @@ expect:
   Gateway/gw: {listeners: {wild: {OverlappingTLSConfig: absent}, bad: {OverlappingTLSConfig: absent, Accepted: False/UnsupportedValue}}}
   Gateway/other: {listeners: {wild: {OverlappingTLSConfig: True/OverlappingHostnames}, bare: {OverlappingTLSConfig: True/OverlappingHostnames}}}
 ---
-name: overlap spans ListenerSets, and the message names nobody
+name: overlap spans ListenerSets, and the message names no object
 given:
   - {Secret: a, certificate: [a.test]}
   - {Secret: other/b, certificate: [b.test]}

@@ -1,5 +1,5 @@
 # RouteConditionPartiallyInvalid, RouteReasonUnsupportedValue, RouteReasonIncompatibleFilters; HTTPRouteFilter.
-name: all rules invalid refuse the route, and nothing of it is served
+name: if all rules are invalid the route is rejected and forwards nothing
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -47,7 +47,7 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: False/IncompatibleFilters, ResolvedRefs: True/ResolvedRefs}]}
 ---
-name: a redirect beside a broken filter is never half a rule - 500, and the other rules serve
+name: a redirect beside an invalid filter responds with 500, and the other rules serve
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - HTTPRoute: r
@@ -83,7 +83,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidKind}]}
   model: {rules: {r: [500 filter_unresolved]}}
 ---
-name: ExternalAuth by gRPC speaks HTTP/2 to a service that says nothing of itself
+name: ExternalAuth over gRPC uses HTTP/2 for a service without appProtocol
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -153,7 +153,7 @@ expect:
     rules: {r: [500 rule_invalid, 500 rule_invalid, 500 rule_invalid, 500 rule_invalid, 500 rule_invalid, "app:80 1"]}
     filters: {r: [[], [], [], [], [], [rewrite path /%C3%BC]]}
 ---
-name: URLRewrite.hostname and a header Host cannot go together, other rules serve meanwhile, and what is mended is served at once
+name: URLRewrite.hostname and setting Host are incompatible; other rules keep serving, and a fix takes effect at once
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -201,7 +201,7 @@ expect:
   GRPCRoute/call: {parents: [{ref: gw, Accepted: False/UnsupportedValue ~ Host can be set}]}
   HTTPRoute/answer: {parents: [{ref: gw, Accepted: True/Accepted}]}
 ---
-name: headers of a connection or of framing are left out of filters, which a finding says, and the others are changed
+name: hop-by-hop and framing headers are dropped from filters with a warning, and the others are modified
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -216,7 +216,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: [PC0420]}
   model: {filters: {r: [["request headers set a=1", "response headers add b=2"]]}}
 ---
-name: what concerns backends has no effect beside a redirect, which a finding says; answers are changed
+name: request filters have no effect beside a redirect and are reported; response filters apply
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -320,7 +320,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound ~ absent ~ ReferenceGrant, PartiallyInvalid: absent}], findings: [PC0501, PC0503]}
   model: {rules: {r: ["app:80 1", "app:80 1"]}, filters: {r: [[], []]}}
 ---
-name: a mirror on a backendRef is refused with its rule
+name: a mirror on a backendRef makes the rule invalid
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -353,7 +353,7 @@ expect:
         - ['auth by auth, sees [cookie x-a] and 1024 bytes, at "/check", adds [x-user]']
     endpoints: {"app:80": ["10.1.0.1:80"], "auth:81": ["10.1.0.2:80"]}
 ---
-name: a service that has to be asked and is not there, or not permitted, lets nothing pass
+name: an authorization service that is missing or not permitted fails every request
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}

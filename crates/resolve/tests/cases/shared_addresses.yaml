@@ -52,7 +52,7 @@ expect:
   HTTPRoute/r: {parents: [{ref: b, Accepted: True/Accepted}]}
   model: {ports: {"10.0.0.1:80": [a/web]}, routes: {a/web: []}}
 ---
-name: Gateways at different addresses do not meet
+name: Gateways at different addresses do not conflict
 given:
   - {Gateway: a, addresses: [{value: 10.0.0.2}], listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Gateway: b, addresses: [{value: 10.0.0.3}], listeners: [{name: web, port: 80, protocol: HTTP}]}
@@ -61,14 +61,14 @@ expect:
   Gateway/b: {Accepted: True/Accepted, Programmed: True/Programmed, addresses: [10.0.0.3]}
   model: {ports: {"10.0.0.2:80": [a/web], "10.0.0.3:80": [b/web]}}
 ---
-name: Gateways that share one address of several meet there alone
+name: Gateways that share one of several addresses conflict only there
 given:
   - {Gateway: a, addresses: [{value: 10.0.0.2}, {value: 10.0.0.3}], listeners: [{name: web, port: 80, protocol: HTTP, hostname: a.test}]}
   - {Gateway: b, addresses: [{value: 10.0.0.3}, {value: 10.0.0.4}], listeners: [{name: web, port: 80, protocol: HTTP, hostname: b.test}]}
 expect:
   model: {ports: {"10.0.0.2:80": [a/web], "10.0.0.3:80": [a/web, b/web], "10.0.0.4:80": [b/web]}}
 ---
-name: an unspecified address meets every address of its family
+name: a wildcard address overlaps every address of its family
 given:
   - {Gateway: a, addresses: [{value: 0.0.0.0}], listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Gateway: b, addresses: [{value: 10.0.0.3}], listeners: [{name: web, port: 80, protocol: HTTP}]}

@@ -193,7 +193,7 @@ given:
 expect:
   Gateway/gw: {listeners: {tls: {Accepted: False/UnsupportedValue ~ portcullis.dev/maximumVersion ~ TLSv1_1}}}
 ---
-name: every fault is named
+name: every error is reported
 given:
   - {Secret: cert, certificate: [a.test]}
   - Gateway: gw
@@ -201,7 +201,7 @@ given:
 expect:
   Gateway/gw: {listeners: {tls: {Accepted: False/UnsupportedValue ~ maximumVersion ~ portcullis.dev/none}}}
 ---
-name: a refused listener leaves its siblings alone
+name: a rejected listener does not affect its siblings
 given:
   - {Secret: cert, certificate: [a.test]}
   - Gateway: gw

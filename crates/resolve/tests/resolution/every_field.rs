@@ -3,8 +3,8 @@
 //!
 //! The properties come from our types, which `portcullis-referee` checks against the CRD.
 
+mod checked;
 mod docs;
-mod judged;
 mod paths;
 mod table;
 
@@ -17,7 +17,7 @@ use portcullis_model::UpstreamScope;
 use portcullis_resolve::{BootstrapJudge, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
-use self::judged::{Admission, Checked, Checker};
+use self::checked::{Admission, Checked, Checker};
 use self::paths::{below, found, places, schema_path};
 use self::table::{Row, Seen, Table};
 
