@@ -11,7 +11,7 @@ use crate::view::View;
 /// Source: `docs/reference/semantics.md`, on configuration that Envoy rejects.
 pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     let path = FieldPath::of("spec");
-    let message = view.engine_refused(object).iter();
+    let message = view.engine_errors(object).iter();
     let one_line = |message: &str| message.split_whitespace().collect::<Vec<_>>().join(" ");
     message.map(|message| Finding::new(&ENGINE_REFUSED, path.clone(), one_line(message))).collect()
 }

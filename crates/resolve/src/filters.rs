@@ -191,10 +191,10 @@ impl Filters {
             Ok(Step::Filter(filter)) => self.filters.push(filter),
             Ok(Step::Redirect(redirect)) => self.redirect = Some(redirect),
             Err(FilterError::Invalid(cause, message)) => {
-                self.invalid.push(Finding::new(cause, path, message))
+                self.invalid.push(Finding::new(cause, path, message));
             }
             Err(FilterError::Unresolved(message)) => {
-                self.unresolved.push(Finding::new(&RULE_EXTENSION, path, message))
+                self.unresolved.push(Finding::new(&RULE_EXTENSION, path, message));
             }
             Err(FilterError::RequiredBackend(UnresolvedBackend { cause, reason, message })) => {
                 self.unavailable.push((Finding::new(cause, backend_ref(), message), reason));

@@ -86,7 +86,7 @@ impl Resolver {
             }
         }
         for key in
-            store.refusals().filter(|key| store.get(key).is_none() && REPORTED_KINDS.contains(&key.kind))
+            store.rejected_keys().filter(|key| store.get(key).is_none() && REPORTED_KINDS.contains(&key.kind))
         {
             stale.push(resolver.track(key, Admission::Rejected));
         }
@@ -135,12 +135,16 @@ impl Resolver {
     pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
         let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
-        let refusals = changes.reports.iter().filter_map(|report| match report {
+        let rejected_keys = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(key) => Some(key),
             _ => None,
         });
-        let mut keys: Vec<&ObjectKey> =
-            changes.objects.iter().chain(refusals).filter(|key| REPORTED_KINDS.contains(&key.kind)).collect();
+        let mut keys: Vec<&ObjectKey> = changes
+            .objects
+            .iter()
+            .chain(rejected_keys)
+            .filter(|key| REPORTED_KINDS.contains(&key.kind))
+            .collect();
         // Objects that sort together tend to have equal statuses, which are interned if they are built
         // consecutively.
         keys.sort_unstable();

@@ -20,7 +20,8 @@ use portcullis_api::secret::Secret;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{
-    AncestorEntry, BindOutcome, BindPoint, Bucket, By, PublishedAddress, Refusal, ReportKey, Store, Transport,
+    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, PublishedAddress, ReportKey, Store,
+    Transport,
 };
 
 use crate::engine::Engine;
@@ -117,14 +118,16 @@ impl<'a> View<'a> {
     }
 
     /// Why admission rejects the newest version of an object.
-    pub(crate) fn refusal(&self, key: &ObjectKey) -> Option<&'a Refusal> {
+    pub(crate) fn admission_error(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
         self.memo.record_input(Input::Object(key.clone()));
-        self.store.refused(key)
+        self.store.admission_error(key)
     }
 
     /// The rejection of an object, if [`View::object`] returns only its salvaged part.
-    pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a Refusal> {
-        self.salvaged(key).filter(|_| self.store.get(key).is_none()).and_then(|_| self.store.refused(key))
+    pub(crate) fn rejection(&self, key: &ObjectKey) -> Option<&'a AdmissionError> {
+        self.salvaged(key)
+            .filter(|_| self.store.get(key).is_none())
+            .and_then(|_| self.store.admission_error(key))
     }
 
     /// The last valid EnvoyProxy of a GatewayClass.
@@ -221,9 +224,9 @@ impl<'a> View<'a> {
     }
 
     /// What a fleet's Gateways are waiting for, if anything.
-    pub(crate) fn fleet_awaits(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+    pub(crate) fn fleet_pending_reason(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
         self.memo.record_input(Input::Report(ReportKey::FleetAwaits(fleet.clone())));
-        self.store.fleet_awaits(fleet)
+        self.store.fleet_pending_reason(fleet)
     }
 
     /// The external addresses of a fleet. `None` while unknown.
@@ -233,9 +236,9 @@ impl<'a> View<'a> {
     }
 
     /// The error messages with which engines rejected an object's configuration.
-    pub(crate) fn engine_refused(&self, object: &ObjectKey) -> &'a [Arc<str>] {
+    pub(crate) fn engine_errors(&self, object: &ObjectKey) -> &'a [Arc<str>] {
         self.memo.record_input(Input::of_report(ReportKey::EngineRefused(object.clone())));
-        self.store.engine_refused(object)
+        self.store.engine_errors(object)
     }
 
     /// The addresses of a Gateway that requests none: those assigned to it, else the engine's defaults, else the
@@ -243,7 +246,7 @@ impl<'a> View<'a> {
     pub(crate) fn default_addresses(&self, gateway: &ObjectKey) -> Vec<IpAddr> {
         self.memo.record_input(Input::Report(ReportKey::Allotted(gateway.clone())));
         self.memo.record_input(Input::Report(ReportKey::DefaultAddresses));
-        let addresses = self.store.allotted(gateway).or_else(|| self.store.default_addresses());
+        let addresses = self.store.allocated_addresses(gateway).or_else(|| self.store.default_addresses());
         addresses.map_or_else(
             || vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
             <[IpAddr]>::to_vec,
@@ -251,15 +254,15 @@ impl<'a> View<'a> {
     }
 
     /// The addresses that a Gateway requests but that were assigned to another Gateway.
-    pub(crate) fn taken(&self, gateway: &ObjectKey) -> &'a [IpAddr] {
+    pub(crate) fn conflicting_addresses(&self, gateway: &ObjectKey) -> &'a [IpAddr] {
         self.memo.record_input(Input::Report(ReportKey::Taken(gateway.clone())));
-        self.store.taken(gateway)
+        self.store.conflicting_addresses(gateway)
     }
 
     /// The cluster IPs of a Gateway's own Services. `None` while unknown.
-    pub(crate) fn in_cluster(&self, gateway: &ObjectKey) -> Option<&'a [IpAddr]> {
+    pub(crate) fn cluster_ips(&self, gateway: &ObjectKey) -> Option<&'a [IpAddr]> {
         self.memo.record_input(Input::Report(ReportKey::InCluster(gateway.clone())));
-        self.store.in_cluster(gateway)
+        self.store.cluster_ips(gateway)
     }
 
     /// Whether the cluster serves a kind.

@@ -35,16 +35,16 @@ rows:
 - fields: [concurrency]
   native: "options: settings_say_what_no_option_says"
   controller: PC0354
-  native fleets: "fleets: a drain is never longer than it may be"
+  native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
-  envoy fleets: "fleets: what a Deployment is"
+  envoy fleets: "fleets: Deployment settings"
 - fields: [dynamicModules, lua, luaValidation]
   native: PC0350
   envoy: PC0353
 - fields: [extraArgs]
   native: PC0350
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
-  envoy fleets: "fleets: what a Deployment is"
+  envoy fleets: "fleets: Deployment settings"
 - fields: [filterOrder]
   native: "tuning: filterOrder reaches the model on the native engine too, and a cycle is InvalidParameters"
   envoy: "tuning: filters are moved by filterOrder one after the other"
@@ -53,15 +53,15 @@ rows:
   envoy: PC0353
 - fields: [ipFamily]
   native: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
-  native fleets: "fleets: what a Service is"
+  native fleets: "fleets: Service settings"
   envoy: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
-  envoy fleets: "fleets: what a Service is"
+  envoy fleets: "fleets: Service settings"
 - fields: [logging.level]
   native: "log: the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one"
   controller: PC0354
-  native fleets: "fleets: a drain is never longer than it may be"
+  native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
-  envoy fleets: "fleets: what a Deployment is"
+  envoy fleets: "fleets: Deployment settings"
 - fields: [mergeBackends]
   native: PC0355
   envoy: PC0355
@@ -84,7 +84,7 @@ rows:
   envoy fleets: PC0350
 - fields: [provider.kubernetes]
   native: PC0354
-  native fleets: &service "fleets: what a Service is"
+  native fleets: &service "fleets: Service settings"
   envoy: PC0354
   envoy fleets: *service
 - fields:
@@ -92,7 +92,7 @@ rows:
   - provider.kubernetes.envoyServiceAccount
   - provider.kubernetes.useListenerPortAsContainerPort
   native: &outside PC0354 above
-  native fleets: &pods "fleets: what a Deployment is"
+  native fleets: &pods "fleets: Deployment settings"
   envoy: *outside
   envoy fleets: *pods
 - fields:
@@ -116,7 +116,7 @@ rows:
 - fields: [provider.kubernetes.envoyDaemonSet]
   whole: true
   native: *outside
-  native fleets: &everywhere "fleets: a DaemonSet has no number of pods"
+  native fleets: &everywhere "fleets: a DaemonSet has no replicas"
   envoy: *outside
   envoy fleets: *everywhere
 - fields: [provider.kubernetes.envoyHpa, provider.kubernetes.envoyPDB]
@@ -127,7 +127,7 @@ rows:
 - fields: [provider.kubernetes.envoyHpa.metrics, provider.kubernetes.envoyHpa.behavior]
   whole: true
   native: *outside
-  native fleets: &measured "fleets: metrics that are named take the place of the default, and a percentage is one"
+  native fleets: &measured "fleets: configured metrics replace the default, and a percentage is kept"
   envoy: *outside
   envoy fleets: *measured
 - fields: [routingType]
@@ -136,9 +136,9 @@ rows:
 - fields: [shutdown.drainTimeout, shutdown.healthCheckFailureDelay, shutdown.minDrainDuration]
   native: "options: settings_say_what_no_option_says"
   controller: PC0354
-  native fleets: "fleets: a drain is never longer than it may be"
+  native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
-  envoy fleets: "fleets: what a Deployment is"
+  envoy fleets: "fleets: Deployment settings"
 - fields: [telemetry.accessLog.disable]
   native: &disabled "cases: access logs follow the EnvoyProxy's settings, and default to JSON on standard output"
   envoy: *disabled

@@ -53,7 +53,7 @@ impl Query for ProxyValidationOf {
 
     fn compute(&self, view: &View<'_>) -> ProxyValidation {
         let Some(proxy) = view.envoy_proxy(&self.proxy) else {
-            let is_rejected = view.refusal(&self.proxy).is_some();
+            let is_rejected = view.admission_error(&self.proxy).is_some();
             return if is_rejected { ProxyValidation::Rejected } else { ProxyValidation::Missing };
         };
         let effects = &view.engine().capabilities.envoy_proxy;

@@ -99,8 +99,8 @@ impl Query for Addresses {
             defaults,
             in_fleet: fleet.is_some(),
             published,
-            taken: view.taken(&self.gateway),
-            in_cluster: view.in_cluster(&self.gateway),
+            taken: view.conflicting_addresses(&self.gateway),
+            in_cluster: view.cluster_ips(&self.gateway),
             named: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
             has_cluster: view.engine().source != Source::Files,
         };
@@ -294,7 +294,7 @@ impl Query for Binding {
     fn compute(&self, view: &View<'_>) -> Bound {
         let plan = view.get(&Addresses { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        if let Some(what) = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_awaits(fleet)) {
+        if let Some(what) = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet)) {
             return Bound::Waiting(Arc::clone(what));
         }
         let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);

@@ -84,7 +84,7 @@ impl GatewayProgrammed {
         }
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
         // Whatever blocks the creation of its fleet also blocks its address.
-        let awaited = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_awaits(fleet));
+        let awaited = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
         Some(match awaited {
             Some(what) => ProgrammedState::Waiting(Arc::clone(what)),
             None if plan.undecided => ProgrammedState::Pending,

@@ -105,7 +105,7 @@ impl Query for DeclaredListeners {
         let list = FieldPath::of("spec").field("listeners");
         let parent = parent_of(view, &self.owner);
         let reader = Reader { view, owner: &self.owner, gateway: parent };
-        let rejected = view.rejection(&self.owner).map(|refusal| rejected::message(&refusal.diagnostics));
+        let rejected = view.rejection(&self.owner).map(|error| rejected::message(&error.diagnostics));
         let read = |(index, listener)| {
             let mut declared = reader.read(listener, list.index(index));
             // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them

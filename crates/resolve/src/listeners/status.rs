@@ -56,7 +56,7 @@ fn conditions(
     match &acceptance {
         Acceptance::Accepted(message) => conditions.yes(condition::ACCEPTED, "Accepted", message.clone()),
         Acceptance::Rejected(cause, message) => {
-            conditions.no(condition::ACCEPTED, cause.reason, message.clone())
+            conditions.no(condition::ACCEPTED, cause.reason, message.clone());
         }
         Acceptance::Undecided => conditions.pending(condition::ACCEPTED, "the ListenerSet is not accepted"),
     }

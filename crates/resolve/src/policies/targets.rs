@@ -83,7 +83,7 @@ pub(super) fn versions<'a>(
         let admitted = view.backend_tls_policy(key).map(|policy| {
             PolicyVersion::named(policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)))
         });
-        let rejected = view.refusal(key).map(|rejection| {
+        let rejected = view.admission_error(key).map(|rejection| {
             let targets = rejection.targets(key).into_iter();
             PolicyVersion::named(targets.map(|(object, section)| Target::new(object, section)))
         });

@@ -42,9 +42,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let effect = effect(key.kind, newest, protection, &managed);
     let metadata = view.object(key).or_else(|| view.salvaged(key)).map(Object::metadata);
     let mut conditions = Conditions::at(metadata.and_then(|metadata| metadata.generation).unwrap_or(1));
-    match view.refusal(key) {
-        Some(refusal) => {
-            let message = format!("{}; {}", rejected::message(&refusal.diagnostics), effect.message);
+    match view.admission_error(key) {
+        Some(error) => {
+            let message = format!("{}; {}", rejected::message(&error.diagnostics), effect.message);
             conditions.no(condition::ACCEPTED, "Invalid", message);
         }
         None => conditions.no(condition::ACCEPTED, effect.cause.reason, Arc::clone(&effect.message)),

@@ -26,8 +26,8 @@ pub(super) enum Admission {
 
 impl Admission {
     pub(super) fn of(store: &Store, key: &ObjectKey) -> Option<Admission> {
-        let refused = || store.refused(key).map(|_| Admission::Rejected);
-        store.get(key).map(|_| Admission::Admitted).or_else(refused)
+        let rejected = || store.admission_error(key).map(|_| Admission::Rejected);
+        store.get(key).map(|_| Admission::Admitted).or_else(rejected)
     }
 }
 

@@ -4,7 +4,7 @@
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule, Severity};
 use portcullis_model::{EndpointsKey, Origin, Transport, UpstreamScope};
 use portcullis_resolve::{Engine, Resolver, Status, resolve};
-use portcullis_store::{Change, Refusal, Report, ReportKey, Store};
+use portcullis_store::{AdmissionError, Change, Report, ReportKey, Store};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ fn store(entries: &[Value]) -> Store {
 fn refused(kind: &str, spec: &Value) -> Change {
     let key = key_of(kind).unwrap();
     let path = FieldPath::of("spec").field("x");
-    let refusal = Refusal {
+    let refusal = AdmissionError {
         diagnostics: vec![Diagnostic::new(&RULE, path, "is wrong").about(key.clone())],
         written: json!({"metadata": {"generation": 7}, "spec": spec}),
     };

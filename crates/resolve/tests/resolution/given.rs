@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{
-    AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Refusal, Report, ReportKey,
-    Transport,
+    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Report,
+    ReportKey, Transport,
 };
 use portcullis_testkit::CertificateBuilder;
 use serde_json::{Map, Value, json};
@@ -158,7 +158,7 @@ fn rejected(entry: &Value) -> Result<Vec<Change>, String> {
     let key =
         admitted.key.filter(|_| admitted.object.is_none()).ok_or(format!("{written} is not rejected"))?;
     let removal = (how == Some(json!("alone"))).then(|| Change::Remove(key.clone()));
-    let refusal = Arc::new(Refusal { diagnostics: admitted.diagnostics, written });
+    let refusal = Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written });
     Ok(removal.into_iter().chain([Change::Report(Report::Refused(key, refusal))]).collect())
 }
 
