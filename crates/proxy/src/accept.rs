@@ -1,4 +1,4 @@
-//! Accepting connections: until the port leaves the configuration, and then what is still queued.
+//! The accept loop. When a port closes, the connections in its backlog are still served.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::reason::Reason;
 use crate::shared::Shared;
 use crate::worker::Worker;
 
-/// Accepts at one socket until `closing` says so.
+/// Accepts on one socket until `closing` is set.
 pub(crate) async fn accept(
     worker: Rc<Worker>,
     listener: TcpListener,
@@ -33,8 +33,8 @@ pub(crate) async fn accept(
             Err(error) => after_error(&worker, &error).await,
         }
     }
-    if let Err(error) = empty_queue(&worker, listener, &port) {
-        tracing::warn!(address = %port.local, %error, "a closing port's queue could not be emptied");
+    if let Err(error) = drain_backlog(&worker, listener, &port) {
+        tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
 }
 
@@ -43,14 +43,14 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
         worker.metrics.refused(Reason::ConnectionLimit);
         return;
     };
-    let Some(seat) = worker.shared.balance.seat(worker.index) else { return };
-    let accepted = Accepted { peer, slot, seat };
-    if accepted.seat.worker() == worker.index {
+    let Some(assignment) = worker.shared.balance.assign(worker.index) else { return };
+    let accepted = Accepted { peer, slot, assignment };
+    if accepted.assignment.worker() == worker.index {
         return serve(worker, stream, accepted);
     }
     match stream.into_std() {
         Ok(stream) => balance::hand_over(stream, accepted),
-        Err(error) => tracing::warn!(%peer, %error, "a connection cannot be given to another worker"),
+        Err(error) => tracing::warn!(%peer, %error, "cannot transfer a connection to another worker"),
     }
 }
 
@@ -58,50 +58,49 @@ fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<Op
 pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, accepted: Accepted) {
     match TcpStream::from_std(stream) {
         Ok(stream) => serve(worker, stream, accepted),
-        Err(_) => worker.metrics.refused(Reason::OutOfDescriptors), // the kernel watches no more
+        Err(_) => worker.metrics.refused(Reason::OutOfDescriptors), // epoll registration failed
     }
 }
 
-fn serve(worker: &Rc<Worker>, stream: TcpStream, Accepted { peer, slot, seat }: Accepted) {
+fn serve(worker: &Rc<Worker>, stream: TcpStream, Accepted { peer, slot, assignment }: Accepted) {
     let worker = Rc::clone(worker);
     tokio::task::spawn_local(async move {
-        let _held = (seat, worker.open_connection());
+        let _held = (assignment, worker.open_connection());
         connection::serve(&worker, stream, peer, slot.port()).await;
     });
 }
 
-/// A connection that ended before it was accepted is nothing; for want of descriptors or memory, trying again at
-/// once would only spin.
+/// Ignores aborted connections. If descriptors or memory have run out, pauses, because retrying at once would spin.
 async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
     use rustix::io::Errno;
     let errno = error.raw_os_error().map(Errno::from_raw_os_error);
     if matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)) {
         worker.metrics.refused(Reason::OutOfDescriptors);
-        if worker.shared.scarcity.begins(Instant::now()) {
-            tracing::warn!(%error, "accepting pauses");
-            tokio::task::spawn_local(tell_the_end(Rc::clone(worker)));
+        if worker.shared.exhaustion.begins(Instant::now()) {
+            tracing::warn!(%error, "out of file descriptors or memory; accepting is paused");
+            tokio::task::spawn_local(log_recovery(Rc::clone(worker)));
         }
         tokio::time::sleep(worker.shared.options.limits.accept_pause).await;
     }
 }
 
-/// Waits until accepting pauses no more.
-async fn tell_the_end(worker: Rc<Worker>) {
-    let Shared { scarcity, options, .. } = &*worker.shared;
+/// Logs once when accepting has recovered.
+async fn log_recovery(worker: Rc<Worker>) {
+    let Shared { exhaustion, options, .. } = &*worker.shared;
     loop {
-        match scarcity.ended(Instant::now(), options.limits.accept_pause) {
+        match exhaustion.ended(Instant::now(), options.limits.accept_pause) {
             Err(later) => tokio::time::sleep_until(later.into()).await,
-            Ok(spell) => {
+            Ok(period) => {
                 let (pauses, lasted) =
-                    spell.map_or_else(Default::default, |spell| (spell.pauses, spell.lasted()));
-                return tracing::info!(pauses, ?lasted, "accepting goes on");
+                    period.map_or_else(Default::default, |period| (period.pauses, period.lasted()));
+                return tracing::info!(pauses, ?lasted, "accepting has resumed");
             }
         }
     }
 }
 
-/// Serves what the kernel has completed already: those clients believe to be connected.
-fn empty_queue(worker: &Rc<Worker>, listener: TcpListener, port: &Arc<OpenPort>) -> io::Result<()> {
+/// Serves the connections in the backlog, whose clients already consider them established.
+fn drain_backlog(worker: &Rc<Worker>, listener: TcpListener, port: &Arc<OpenPort>) -> io::Result<()> {
     let listener = listener.into_std()?;
     loop {
         match listener.accept() {

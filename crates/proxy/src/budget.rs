@@ -1,15 +1,15 @@
-//! Memory and places that many requests want and all together may have only so many of.
+//! Per-worker limits on memory and concurrency that requests share.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// What copies of requests' bodies may take, all of one worker's together.
+/// A number of bytes that a worker's requests may reserve for buffered bodies.
 pub(crate) struct Budget {
     left: Cell<usize>,
 }
 
-/// The part of one request. It is given back when this is dropped.
-pub(crate) struct Share {
+/// One request's part of a budget. It is released on drop.
+pub(crate) struct Reservation {
     budget: Rc<Budget>,
     held: usize,
 }
@@ -21,23 +21,23 @@ impl Budget {
     }
 }
 
-impl Share {
-    /// Nothing yet.
-    pub(crate) fn of(budget: &Rc<Budget>) -> Share {
-        Share { budget: Rc::clone(budget), held: 0 }
+impl Reservation {
+    /// An empty reservation.
+    pub(crate) fn of(budget: &Rc<Budget>) -> Reservation {
+        Reservation { budget: Rc::clone(budget), held: 0 }
     }
 
-    /// How many bytes it has.
+    /// The reserved bytes.
     pub(crate) fn held(&self) -> usize {
         self.held
     }
 
-    /// How many more it could take.
+    /// The bytes that are left in the budget.
     pub(crate) fn available(&self) -> usize {
         self.budget.left.get()
     }
 
-    /// Takes more; false if there is no more.
+    /// Reserves more. Returns false if the budget has too little left.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
         let Some(left) = self.budget.left.get().checked_sub(bytes) else { return false };
         self.budget.left.set(left);
@@ -45,7 +45,7 @@ impl Share {
         true
     }
 
-    /// Gives some back.
+    /// Releases part of the reservation.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.held);
         self.held -= bytes;
@@ -53,32 +53,32 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.shrink(self.held);
     }
 }
 
-/// How many may do something at the same time.
-pub(crate) struct Places(Cell<usize>);
+/// A limit on concurrent operations.
+pub(crate) struct ConcurrencyLimit(Cell<usize>);
 
-/// The right to be one of them, until this is dropped.
-pub(crate) struct Taken(Rc<Places>);
+/// One unit of a concurrency limit, released on drop.
+pub(crate) struct Permit(Rc<ConcurrencyLimit>);
 
-impl Places {
-    /// So many.
-    pub(crate) fn new(places: usize) -> Rc<Places> {
-        Rc::new(Places(Cell::new(places)))
+impl ConcurrencyLimit {
+    /// A limit of this many operations.
+    pub(crate) fn new(limit: usize) -> Rc<ConcurrencyLimit> {
+        Rc::new(ConcurrencyLimit(Cell::new(limit)))
     }
 
-    /// A place, if one is free.
-    pub(crate) fn take(self: &Rc<Places>) -> Option<Taken> {
+    /// A permit, unless the limit is reached.
+    pub(crate) fn take(self: &Rc<ConcurrencyLimit>) -> Option<Permit> {
         self.0.set(self.0.get().checked_sub(1)?);
-        Some(Taken(Rc::clone(self)))
+        Some(Permit(Rc::clone(self)))
     }
 }
 
-impl Drop for Taken {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.0.0.set(self.0.0.get() + 1);
     }
@@ -89,9 +89,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_one_holds_others_cannot_have_until_it_is_given_back() {
+    fn reserved_bytes_are_unavailable_until_released() {
         let budget = Budget::new(10);
-        let (mut one, mut other) = (Share::of(&budget), Share::of(&budget));
+        let (mut one, mut other) = (Reservation::of(&budget), Reservation::of(&budget));
         assert!(one.grow(7) && !other.grow(4) && other.grow(3));
         one.shrink(4);
         assert!(other.grow(4) && !other.grow(1));

@@ -1,5 +1,5 @@
-//! Buffers of connections: taken when there is something to hold, given back to the worker when there is not, so
-//! that an idle connection holds none.
+//! Connection buffers. They come from the worker's pool and return to it when empty, so that an idle connection
+//! holds none.
 
 use std::cell::RefCell;
 use std::io;
@@ -9,18 +9,18 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The size of a buffer for reading, in bytes: a TLS record, and most heads with a small body, in one read.
+/// The size of a read buffer, in bytes. It holds a TLS record, or most heads with a small body.
 pub(crate) const READ: usize = 16 * 1024;
-/// The size of a buffer for reading from a source that has more than [`READ`] at a time, in bytes.
+/// The size of a read buffer for bulk transfers, in bytes.
 pub(crate) const BULK: usize = 128 * 1024;
-/// How many buffers of each kind a worker keeps for later.
-const KEPT: usize = 256;
-/// How many of the large ones.
-const KEPT_BULK: usize = 16;
-/// A buffer for writing that has grown beyond this, in bytes, is not kept.
-const KEPT_CAPACITY: usize = 64 * 1024;
+/// The number of read buffers, and of write buffers, that a worker pools.
+const POOL_SIZE: usize = 256;
+/// The number of bulk buffers that a worker pools.
+const BULK_POOL_SIZE: usize = 16;
+/// Write buffers with a larger capacity, in bytes, are not pooled.
+const MAX_POOLED_CAPACITY: usize = 64 * 1024;
 
-/// The free buffers of one worker.
+/// A worker's buffer pool.
 #[derive(Default)]
 pub(crate) struct Buffers {
     read: RefCell<Vec<Box<[u8]>>>,
@@ -28,10 +28,10 @@ pub(crate) struct Buffers {
     write: RefCell<Vec<Vec<u8>>>,
 }
 
-/// What was read and not yet used.
+/// A read buffer: bytes that were received and not yet consumed.
 pub(crate) struct InBuf {
     buffers: Rc<Buffers>,
-    /// Empty while there is nothing to hold.
+    /// Unallocated while the buffer is empty.
     data: Box<[u8]>,
     start: usize,
     end: usize,
@@ -39,7 +39,7 @@ pub(crate) struct InBuf {
     large: bool,
 }
 
-/// What is to be written.
+/// A write buffer.
 pub(crate) struct OutBuf {
     buffers: Rc<Buffers>,
     data: Vec<u8>,
@@ -48,20 +48,20 @@ pub(crate) struct OutBuf {
 
 impl Buffers {
     fn take(&self, large: bool) -> Box<[u8]> {
-        let (kept, size) = if large { (&self.bulk, BULK) } else { (&self.read, READ) };
-        kept.borrow_mut().pop().unwrap_or_else(|| vec![0; size].into())
+        let (pool, size) = if large { (&self.bulk, BULK) } else { (&self.read, READ) };
+        pool.borrow_mut().pop().unwrap_or_else(|| vec![0; size].into())
     }
 
-    /// Keeps a buffer of a usual size.
+    /// Pools the buffer if it has a standard size.
     fn give_back(&self, data: Box<[u8]>) {
-        let (kept, most) = match data.len() {
-            READ => (&self.read, KEPT),
-            BULK => (&self.bulk, KEPT_BULK),
+        let (pool, most) = match data.len() {
+            READ => (&self.read, POOL_SIZE),
+            BULK => (&self.bulk, BULK_POOL_SIZE),
             _ => return,
         };
-        let mut kept = kept.borrow_mut();
-        if kept.len() < most {
-            kept.push(data);
+        let mut pool = pool.borrow_mut();
+        if pool.len() < most {
+            pool.push(data);
         }
     }
 }
@@ -71,12 +71,12 @@ impl InBuf {
         InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
     }
 
-    /// Lets the next read take up to [`BULK`] bytes, unless something waits here.
+    /// Uses a [`BULK`] buffer for the next read, unless data is buffered.
     pub(crate) fn expect_bulk(&mut self) {
         self.large = true;
     }
 
-    /// What was read and not used.
+    /// The unconsumed bytes.
     pub(crate) fn filled(&self) -> &[u8] {
         self.data.get(self.start..self.end).unwrap_or_default()
     }
@@ -93,7 +93,7 @@ impl InBuf {
         }
     }
 
-    /// Reads more; 0 is the end. Nothing is read while `limit` bytes wait: that is for the caller to prevent.
+    /// Reads more; 0 means end of stream. The caller must not call this while `limit` bytes are buffered.
     pub(crate) fn poll_fill<S: AsyncRead + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -112,7 +112,7 @@ impl InBuf {
         Poll::Ready(Ok(read))
     }
 
-    /// Takes in up to [`BULK`] bytes from a source that need not be waited for.
+    /// Reads `len` bytes, at most [`BULK`], from a source that does not block.
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
         self.expect_bulk();
         self.make_room(BULK);
@@ -140,20 +140,20 @@ impl InBuf {
         }
     }
 
-    /// Gives the memory back if nothing is in it.
+    /// Returns the memory to the pool if the buffer is empty.
     pub(crate) fn release(&mut self) {
         if self.is_empty() && !self.data.is_empty() {
             self.buffers.give_back(std::mem::take(&mut self.data));
         }
     }
 
-    /// Forgets what was read and gives the memory back.
+    /// Discards the contents and returns the memory to the pool.
     pub(crate) fn clear(&mut self) {
         self.consume(self.end);
         self.release();
     }
 
-    /// Takes everything that was read, for another protocol.
+    /// Takes the contents, to hand them to another protocol.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         let taken = self.filled().to_vec();
         self.consume(taken.len());
@@ -173,12 +173,12 @@ impl OutBuf {
         OutBuf { buffers: Rc::clone(buffers), data: Vec::new(), written: 0 }
     }
 
-    /// Where to append.
+    /// The vector to append to.
     pub(crate) fn tail(&mut self) -> &mut Vec<u8> {
         if self.data.capacity() == 0
-            && let Some(kept) = self.buffers.write.borrow_mut().pop()
+            && let Some(pool) = self.buffers.write.borrow_mut().pop()
         {
-            self.data = kept;
+            self.data = pool;
         }
         &mut self.data
     }
@@ -203,7 +203,8 @@ impl OutBuf {
         Poll::Ready(Ok(()))
     }
 
-    /// Writes what waits and then `data`, as far as the stream takes it now; only the rest is copied, and waits.
+    /// Writes the buffered bytes and then `data`, as far as the stream accepts them now. Only the remainder is
+    /// copied.
     pub(crate) fn write_through<S: AsyncWrite + Unpin>(
         &mut self,
         cx: &mut Context<'_>,
@@ -225,13 +226,14 @@ impl OutBuf {
         Ok(())
     }
 
-    /// Appends, in the place of what has been written: a reader who never quite catches up makes this grow no further.
+    /// Appends after discarding written bytes, so that a reader that never quite catches up does not grow the
+    /// buffer.
     pub(crate) fn append(&mut self, data: &[u8]) {
         self.forget_written();
         self.tail().extend_from_slice(data);
     }
 
-    /// Frees the place of what has been written.
+    /// Discards the bytes that have been written.
     pub(crate) fn forget_written(&mut self) {
         self.data.drain(..std::mem::take(&mut self.written));
     }
@@ -241,19 +243,19 @@ impl OutBuf {
         self.written == 0
     }
 
-    /// Forgets everything; the memory stays.
+    /// Discards the contents and keeps the memory.
     pub(crate) fn clear(&mut self) {
         self.data.clear();
         self.written = 0;
     }
 
-    /// Forgets everything and gives the memory back.
+    /// Discards the contents and returns the memory to the pool.
     pub(crate) fn release(&mut self) {
         self.clear();
         let data = std::mem::take(&mut self.data);
-        let mut kept = self.buffers.write.borrow_mut();
-        if (1..=KEPT_CAPACITY).contains(&data.capacity()) && kept.len() < KEPT {
-            kept.push(data);
+        let mut pool = self.buffers.write.borrow_mut();
+        if (1..=MAX_POOLED_CAPACITY).contains(&data.capacity()) && pool.len() < POOL_SIZE {
+            pool.push(data);
         }
     }
 }

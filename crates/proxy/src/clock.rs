@@ -1,32 +1,31 @@
-//! The time by which endpoints are judged.
+//! The clock of outlier detection and slow start.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-/// When the process looked at a clock first.
+/// When the process first read this clock.
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// The time by which endpoints are shut out, come back and are given more and more to do. Everything else goes by the
-/// system's time.
+/// The clock of outlier detection and slow start, which tests can control. Everything else uses the system clock.
 #[derive(Clone, Debug, Default)]
 pub struct Clock(Option<Arc<AtomicU64>>);
 
 impl Clock {
-    /// One that stands still until it is [advanced](Clock::advance): for tests.
+    /// A clock for tests that moves only when it is [advanced](Clock::advance).
     #[must_use]
     pub fn manual() -> Clock {
         Clock(Some(Arc::default()))
     }
 
-    /// Lets time pass on a [manual](Clock::manual) clock; nothing makes the system's go faster.
+    /// Advances a [manual](Clock::manual) clock. It has no effect on the system clock.
     pub fn advance(&self, by: Duration) {
         if let Some(millis) = &self.0 {
             millis.fetch_add(self::millis(by), Ordering::SeqCst);
         }
     }
 
-    /// Milliseconds since some beginning.
+    /// Milliseconds since an arbitrary origin.
     pub(crate) fn now(&self) -> u64 {
         match &self.0 {
             None => millis(START.elapsed()),
@@ -35,7 +34,7 @@ impl Clock {
     }
 }
 
-/// A time in milliseconds.
+/// A duration in milliseconds.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

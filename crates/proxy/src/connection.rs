@@ -71,7 +71,7 @@ impl Connection {
         let config = self.worker.config();
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
         if let Some(listener) = served.l4.everything() {
-            return Ok(Box::pin(l4::serve(self, Stream::Clear(stream), input, Arc::clone(listener))));
+            return Ok(Box::pin(l4::serve(self, Stream::Plaintext(stream), input, Arc::clone(listener))));
         }
         if self.speaks_tls(served, &mut stream, &mut input).await? {
             if served.l4.takes_tls()
@@ -81,7 +81,7 @@ impl Connection {
             }
             return Box::pin(self.start_tls(served, stream, input)).await;
         }
-        Ok(Box::pin(http1::serve(self, Stream::Clear(stream), input, true)))
+        Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, true)))
     }
 
     /// The L4 listener that matches the connection's SNI. `None` if an HTTP listener does.
@@ -90,12 +90,12 @@ impl Connection {
         served: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
-    ) -> Result<Option<l4::Named>, Reason> {
+    ) -> Result<Option<l4::SniMatch>, Reason> {
         let server_name = l4::server_name(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
         let id = &table.ok_or(Reason::UnknownServerName)?.listener().id;
         let listener = served.l4.listener(id).map(Arc::clone);
-        Ok(listener.map(|listener| l4::Named { listener, server_name }))
+        Ok(listener.map(|listener| l4::SniMatch { listener, server_name }))
     }
 
     async fn start_tls(
@@ -114,16 +114,16 @@ impl Connection {
         self.client.tls_listener = Some(established.listener);
         self.client.server_name = established.server_name;
         let stream = Stream::Tls(established.stream);
-        let Some(admission) = established.admission.map(Rc::new) else {
+        let Some(client_auth) = established.client_auth.map(Rc::new) else {
             return Ok(self.serve_tls(stream, established.alpn, input));
         };
-        self.client.admission = Some(Rc::clone(&admission));
+        self.client.client_auth = Some(Rc::clone(&client_auth));
         let (worker, address) = (Rc::clone(&self.worker), self.address);
         let serving = self.serve_tls(stream, established.alpn, input);
         Ok(Box::pin(async move {
             tokio::select! {
                 biased; // so that the connection sees a revocation in the same poll
-                () = worker.client_revoked(&admission, &address) => {}
+                () = worker.client_revoked(&client_auth, &address) => {}
                 () = serving => {}
             }
         }))

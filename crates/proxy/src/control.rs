@@ -1,4 +1,4 @@
-//! The configuration's way to the workers: tables, then sockets; and binding again what could not be bound.
+//! Applies configurations: publishes their tables, binds their sockets, and retries failed binds.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -17,15 +17,15 @@ use crate::inherited::{Inherited, share};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
 use crate::proxy::Report;
-use crate::quic::{Bequest, Estate, Identity, Junction, Keys, Parting, Place, Sockets};
+use crate::quic::{Bequest, EndpointSetup, Estate, Identity, Keys, PortState, PreparedPort, Sockets};
 use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, Shared};
 use crate::tables::{Builder, Config, ServedPort};
 
-/// How often addresses that could not be bound are tried again: at first, and at last.
+/// The initial and the maximum interval between retries of failed binds.
 const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
 
-/// What changes with the configuration.
+/// The state that changes with the configuration.
 pub(crate) struct Control {
     shared: Arc<Shared>,
     state: Mutex<State>,
@@ -39,37 +39,37 @@ struct State {
     reporter: Sender<Report>,
     draining: bool,
     quic: Keys,
-    /// Whether another process still receives at the ports of QUIC.
-    awaits_estate: bool,
-    /// Ports of QUIC that are no longer bound, as far as workers still have them.
+    /// Whether the previous process still receives on the QUIC ports.
+    awaits_handover: bool,
+    /// QUIC ports that left the configuration but are still draining on some worker.
     ending: HashMap<BindAddress, Quic>,
 }
 
 impl State {
-    /// Has the workers look at what is new.
+    /// Notifies the workers of a new configuration.
     fn refresh(&mut self) {
         let settled = self.builder.take_updated();
-        self.workers.iter().for_each(|worker| worker.tell(Command::Refresh(Arc::clone(&settled))));
+        self.workers.iter().for_each(|worker| worker.send(Command::Refresh(Arc::clone(&settled))));
     }
 }
 
-/// How binding an address went last.
+/// The result of the last attempt to bind an address.
 type Binding = Result<Bound, BindFailure>;
 
 /// An address that is bound.
 struct Bound {
     local: SocketAddr,
-    /// What QUIC needs, if that is what comes.
+    /// Present if the address serves QUIC.
     quic: Option<Quic>,
-    /// The sockets that the workers accept at or receive with, for a successor. They end with the binding, before the workers' own.
+    /// Duplicates of the workers' sockets, for a handover. They close with the binding, before the workers' own.
     sockets: Vec<OwnedFd>,
 }
 
-/// A port of QUIC. It outlives its binding while connections last that have to end.
+/// A QUIC port. It outlives its binding while connections drain.
 struct Quic {
     port: Weak<OpenPort>,
     sockets: Vec<UdpSocket>,
-    junction: Junction,
+    port_state: PortState,
 }
 
 impl Control {
@@ -79,7 +79,7 @@ impl Control {
         reporter: Sender<Report>,
     ) -> io::Result<Control> {
         let identity = inherited.take_identity();
-        let awaits_estate = identity.is_some();
+        let awaits_handover = identity.is_some();
         let quic = identity.map_or_else(Identity::random, Ok).and_then(Keys::of).map_err(io::Error::other)?;
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
@@ -90,14 +90,14 @@ impl Control {
             reporter,
             draining: false,
             quic,
-            awaits_estate,
+            awaits_handover,
             ending: HashMap::new(),
         };
         Ok(Control { shared: Arc::clone(shared), state: Mutex::new(state) })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic half-way leaves at worst an address unbound, which the next model puts right.
+        // A panic leaves at worst an address unbound, which the next model repairs.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -119,7 +119,7 @@ impl Control {
             if let Some(quic) = bound.and_then(|bound| bound.quic) {
                 state.ending.insert(address, quic);
             }
-            state.workers.iter().for_each(|worker| worker.tell(Command::Close(address)));
+            state.workers.iter().for_each(|worker| worker.send(Command::Close(address)));
         }
         for address in model.ports.keys() {
             if !state.bindings.contains_key(address) {
@@ -127,7 +127,7 @@ impl Control {
             }
         }
         state.builder.sweep();
-        self.shared.advance(Phase::Serving); // not before its addresses are bound: who waits for it connects at once
+        self.shared.advance(Phase::Serving); // only after binding, because clients connect as soon as it is ready
     }
 
     pub(crate) fn locate(&self, at: Locality) {
@@ -136,7 +136,7 @@ impl Control {
         state.refresh();
     }
 
-    /// Tries what could not be bound once more; says whether something is left.
+    /// Retries failed binds, and returns whether any still fail.
     fn retry(&self) -> bool {
         let mut state = self.state();
         state.ending.retain(|_, quic| quic.port.strong_count() > 0);
@@ -160,17 +160,17 @@ impl Control {
                 Ok(local) => tracing::info!(%local, transport = %address.transport, "listening"),
                 Err(error) => {
                     let real = self.real(address).map(tracing::field::display);
-                    // Whoever hears the report says so, and what to do about it.
+                    // The receiver of the report logs it, with a hint.
                     tracing::debug!(listener_port = address.port, address = real, %error, "cannot listen");
                 }
             }
-            // Nobody may be interested any more.
+            // The receiver may be gone.
             let _ = state.reporter.send(Report { address, result });
         }
         state.bindings.insert(address, binding);
     }
 
-    /// Where an address of the model is bound; none if the offset leads beyond the last port.
+    /// The socket address for an address of the model. `None` if the port offset overflows.
     fn real(&self, address: BindAddress) -> Option<SocketAddr> {
         let port = address.port.checked_add(self.shared.options.port_offset)?;
         Some(SocketAddr::new(address.ip, port))
@@ -204,13 +204,13 @@ impl Control {
         let kept = kept.collect::<io::Result<_>>()?;
         for (index, socket) in share(sockets, state.workers.len())? {
             if let Some(worker) = state.workers.get(index) {
-                worker.tell(Command::Listen(Arc::clone(&port), socket));
+                worker.send(Command::Listen(Arc::clone(&port), socket));
             }
         }
         Ok(Bound { local, quic: None, sockets: kept })
     }
 
-    /// What a successor needs in order to serve.
+    /// What a new process needs to start serving.
     pub(crate) fn bequest(&self) -> io::Result<Bequest> {
         let state = self.state();
         let bound = || state.bindings.values().flatten();
@@ -219,68 +219,68 @@ impl Control {
         Ok(Bequest {
             sockets: sockets.collect::<io::Result<_>>()?,
             identity: state.quic.successor(),
-            partings: quic
-                .map(|(local, quic)| Parting::prepare(local, &quic.junction))
+            ports_to_hand_over: quic
+                .map(|(local, quic)| PreparedPort::prepare(local, &quic.port_state))
                 .collect::<io::Result<_>>()?,
         })
     }
 
-    /// Leaves to a successor the ports of QUIC that it serves.
-    pub(crate) fn leave_quic(&self, bequest: Bequest, served: &[SocketAddr]) -> Estate {
-        Estate::of(bequest.partings, &self.state().quic, served)
+    /// Hands over the QUIC ports that the new process serves.
+    pub(crate) fn hand_over_quic(&self, bequest: Bequest, served: &[SocketAddr]) -> Estate {
+        Estate::of(bequest.ports_to_hand_over, &self.state().quic, served)
     }
 
-    /// Where QUIC is served.
+    /// The addresses that serve QUIC.
     pub(crate) fn quic_addresses(&self) -> Vec<SocketAddr> {
         let state = self.state();
         let bound = state.bindings.values().flatten();
         bound.filter(|bound| bound.quic.is_some()).map(|bound| bound.local).collect()
     }
 
-    /// Receives at the ports of QUIC that another process has left, and at those that have waited with them.
-    pub(crate) fn take_estate(&self, estate: Estate) {
+    /// Starts receiving on all QUIC ports, forwarding to the previous processes where they still have connections.
+    pub(crate) fn take_over_quic(&self, estate: Estate) {
         let (mut state, mut ports) = (self.state(), estate.by_port());
-        state.awaits_estate = false;
+        state.awaits_handover = false;
         for bound in state.bindings.values().flatten() {
             if let Some(quic) = &bound.quic {
-                quic.junction.begin(ports.remove(&bound.local).unwrap_or_default());
+                quic.port_state.begin(ports.remove(&bound.local).unwrap_or_default());
             }
         }
     }
 
-    /// Closes inherited sockets that no address of the configuration has taken.
+    /// Closes inherited sockets that the configuration does not use.
     pub(crate) fn close_unclaimed(&self) {
         self.state().inherited = Inherited::default();
     }
 
-    /// Accepts no more.
+    /// Stops accepting connections.
     pub(crate) fn drain(&self) {
         let mut state = self.state();
         state.draining = true;
-        // Nothing is bound again, and no socket is kept open here that the workers close.
+        // Stop retrying binds, and do not keep sockets open that the workers close.
         state.bindings.clear();
         state.ending.clear();
         state.inherited = Inherited::default();
-        state.workers.iter().for_each(|worker| worker.tell(Command::Drain));
+        state.workers.iter().for_each(|worker| worker.send(Command::Drain));
     }
 }
 
-/// Whether a binding is what the configuration wants at its address.
+/// Whether a binding still fits the configuration.
 fn is_for(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool {
     let quic = |port: &ServedPort| address.transport == Transport::Udp && port.quic;
     let port = config.ports.get(address);
     port.is_some_and(|port| binding.as_ref().map_or(true, |bound| bound.quic.is_some() == quic(port)))
 }
 
-/// Gives each worker a socket for the datagrams of an address. Inherited ones are shared out as they are: a socket that
-/// two workers read from would part a client's datagrams.
+/// Gives each worker a UDP socket for an address. Inherited sockets are distributed without duplication, because
+/// two workers reading one socket would split a client's flow.
 fn open_datagrams(state: &mut State, address: BindAddress, real: SocketAddr, overlapped: bool) -> Binding {
     let (sockets, local) = datagram_sockets(state, real, overlapped)?;
     let port = Arc::new(OpenPort::new(address, local, false));
     let kept = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
     let kept = kept.collect::<io::Result<_>>()?;
     for (worker, socket) in state.workers.iter().cycle().zip(sockets) {
-        worker.tell(Command::Datagrams(Arc::clone(&port), socket));
+        worker.send(Command::Datagrams(Arc::clone(&port), socket));
     }
     Ok(Bound { local, quic: None, sockets: kept })
 }
@@ -294,8 +294,8 @@ fn open_quic(state: &mut State, address: BindAddress, real: SocketAddr, overlapp
         None => {
             let (sockets, local) = datagram_sockets(state, real, overlapped)?;
             let port = Arc::new(OpenPort::new(address, local, false));
-            let junction = Junction::of(workers, state.awaits_estate);
-            let quic = Quic { port: Arc::downgrade(&port), sockets, junction };
+            let port_state = PortState::of(workers, state.awaits_handover);
+            let quic = Quic { port: Arc::downgrade(&port), sockets, port_state };
             (port, quic)
         }
     };
@@ -303,13 +303,13 @@ fn open_quic(state: &mut State, address: BindAddress, real: SocketAddr, overlapp
     let kept = kept.collect::<io::Result<_>>()?;
     for (index, worker) in state.workers.iter().enumerate() {
         let sockets = Sockets::of(&quic.sockets, index, workers)?;
-        let (port, keys, junction) = (Arc::clone(&port), state.quic.clone(), quic.junction.clone());
-        worker.tell(Command::Quic(Box::new(Place { port, sockets, keys, junction })));
+        let (port, keys, port_state) = (Arc::clone(&port), state.quic.clone(), quic.port_state.clone());
+        worker.send(Command::Quic(Box::new(EndpointSetup { port, sockets, keys, port_state })));
     }
     Ok(Bound { local: port.local, quic: Some(quic), sockets: kept })
 }
 
-/// The sockets for the datagrams of an address, inherited ones if there are any, and where they are.
+/// The UDP sockets of an address, inherited or newly bound, and their local address.
 fn datagram_sockets(
     state: &mut State,
     real: SocketAddr,
@@ -324,15 +324,15 @@ fn datagram_sockets(
     Ok((sockets, local))
 }
 
-/// The thread beside the workers: the admin endpoint, and binding again.
-pub(crate) struct Controller {
+/// The control thread: it serves the admin endpoint and retries failed binds.
+pub(crate) struct ControlThread {
     stop: Option<oneshot::Sender<()>>,
     close_admin: Mutex<Option<oneshot::Sender<()>>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Controller {
-    pub(crate) fn start(control: &Arc<Control>, admin: Option<AdminSocket>) -> io::Result<Controller> {
+impl ControlThread {
+    pub(crate) fn start(control: &Arc<Control>, admin: Option<AdminSocket>) -> io::Result<ControlThread> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let (close_admin, admin_closes) = oneshot::channel();
@@ -348,16 +348,20 @@ impl Controller {
                 }
             });
         })?;
-        Ok(Controller { stop: Some(stop), close_admin: Mutex::new(Some(close_admin)), thread: Some(thread) })
+        Ok(ControlThread {
+            stop: Some(stop),
+            close_admin: Mutex::new(Some(close_admin)),
+            thread: Some(thread),
+        })
     }
 
-    /// Accepts no more at the admin address.
+    /// Stops accepting on the admin address.
     pub(crate) fn close_admin(&self) {
         self.close_admin.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 }
 
-impl Drop for Controller {
+impl Drop for ControlThread {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {

@@ -38,7 +38,7 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
-use crate::telemetry::{Record, Seen, Summary};
+use crate::telemetry::{LogContext, Record, RequestSummary};
 use crate::timer::Timer;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
@@ -121,7 +121,7 @@ pub(crate) async fn run<D: Downstream>(
     record: &mut Record,
 ) -> Result<Ended, ProxyError> {
     if ctx.worker.shared.access_log.is_some() {
-        record.summary = Some(Summary::of(&scratch.request));
+        record.summary = Some(RequestSummary::of(&scratch.request));
     }
     let filters = &mut RequestFilters::default();
     match handle(ctx, scratch, down, record, filters).await {
@@ -170,7 +170,7 @@ async fn handle<D: Downstream>(
 ) -> Result<Ended, RequestError> {
     identity::set_forwarding_headers(ctx, &mut scratch.request, record);
     if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
-        record.seen = Some(Box::new(Seen::of(logs, &scratch.request, ctx.client, ctx.worker)));
+        record.log_context = Some(Box::new(LogContext::of(logs, &scratch.request, ctx.client, ctx.worker)));
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
     if let Some(bound) = listener_chain(ctx, scratch, record)? {

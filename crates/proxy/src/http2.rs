@@ -1,17 +1,16 @@
-//! What HTTP/2 needs on both sides: fields as `h2` has them, and as we do; signs of life.
+//! HTTP/2 code shared by the downstream and upstream sides: header conversion, keepalive and tunnels.
 
-mod pulse;
-mod tunneled;
+mod keepalive;
+mod stream_tunnel;
 
 use h2::Reason as Code;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use portcullis_http1::{Fields, Known, KnownSet, is_forbidden_trailer};
 
-pub(crate) use pulse::Pulse;
-pub(crate) use tunneled::Tunneled;
+pub(crate) use keepalive::Keepalive;
+pub(crate) use stream_tunnel::StreamTunnel;
 
-/// The fields as `h2` takes them, but for one, and for those of a connection, which HTTP/2 cannot carry
-/// (RFC 9113 §8.2.2).
+/// Converts fields for `h2`, omitting `without` and connection-specific fields (RFC 9113 §8.2.2).
 pub(crate) fn headers(fields: &Fields, without: Option<Known>) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(fields.len());
     for (name, value, known) in fields.iter() {
@@ -25,7 +24,7 @@ pub(crate) fn headers(fields: &Fields, without: Option<Known>) -> HeaderMap {
     headers
 }
 
-/// The trailers that may be passed on (RFC 9110 §6.5.1).
+/// The trailers that may be forwarded (RFC 9110 §6.5.1).
 pub(crate) fn trailers(trailers: Option<&HeaderMap>) -> Fields {
     let mut fields = Fields::new();
     for (name, value) in trailers.into_iter().flatten() {
@@ -36,9 +35,9 @@ pub(crate) fn trailers(trailers: Option<&HeaderMap>) -> Fields {
     fields
 }
 
-/// The code with which a stream ends because the one beyond it ended with this code. What is about the other
-/// connection alone says nothing here.
-pub(crate) fn passed_on(code: Code) -> Code {
+/// The error code for resetting a stream whose counterpart was reset with `code`. Codes that concern only the other
+/// connection become `INTERNAL_ERROR`.
+pub(crate) fn forwarded_reset_code(code: Code) -> Code {
     match code {
         Code::CANCEL | Code::REFUSED_STREAM | Code::ENHANCE_YOUR_CALM => code,
         _ => Code::INTERNAL_ERROR,

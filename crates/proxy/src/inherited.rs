@@ -1,4 +1,4 @@
-//! Listening sockets that somebody else has opened: a service manager, or the process that this one takes over from.
+//! Listening sockets inherited from a service manager or from the previous process.
 
 use std::collections::HashSet;
 use std::io;
@@ -10,8 +10,8 @@ use socket2::{SockRef, Type};
 
 use crate::quic::Identity;
 
-/// Sockets that a proxy is given at its start. It takes them for the addresses of its configuration instead of
-/// binding; the others wait for a configuration that names their address.
+/// Sockets passed to a proxy at startup. It uses them instead of binding; unused ones wait for a configuration with
+/// their address.
 #[derive(Debug, Default)]
 pub struct Inherited {
     listeners: BySocket<TcpListener>,
@@ -22,11 +22,10 @@ pub struct Inherited {
 type BySocket<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
 
 impl Inherited {
-    /// Takes sockets over as they are: of TCP, bound and listening, or of UDP, bound. One that comes twice, as from both
-    /// a service manager and a predecessor, is taken once.
+    /// Adopts listening TCP sockets and bound UDP sockets. Duplicates, as from both a service manager and the
+    /// previous process, are ignored.
     ///
-    /// # Errors
-    /// When one is no such socket.
+    /// If a descriptor is neither.
     pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<Inherited> {
         let mut inherited = Inherited::default();
         let mut known = HashSet::new();
@@ -52,31 +51,31 @@ impl Inherited {
         Ok(inherited)
     }
 
-    /// Has the proxy serve QUIC as a process of this identity, for which the one before it still receives: it does so
-    /// itself from [`crate::ProxyHandle::succeed`] on.
+    /// Sets the QUIC identity from the previous process, which keeps receiving QUIC packets until
+    /// [`crate::ProxyHandle::succeed`].
     #[must_use]
     pub fn identified(self, identity: Identity) -> Inherited {
         Inherited { identity: Some(identity), ..self }
     }
 
-    /// The identity, if another process has given one, once.
+    /// Takes the QUIC identity, if there is one.
     pub(crate) fn take_identity(&mut self) -> Option<Identity> {
         self.identity.take()
     }
 
-    /// The listening sockets of an address, if it has any, once.
+    /// Takes the TCP sockets of an address.
     pub(crate) fn take(&mut self, address: SocketAddr) -> Vec<TcpListener> {
         self.listeners.remove(&address).unwrap_or_default()
     }
 
-    /// The same for datagrams.
+    /// Takes the UDP sockets of an address.
     pub(crate) fn take_datagrams(&mut self, address: SocketAddr) -> Vec<UdpSocket> {
         self.datagrams.remove(&address).unwrap_or_default()
     }
 }
 
-/// Gives every worker a socket, and every socket a worker: connections would wait for ever at a socket that nobody
-/// accepts at. A pair is a worker's index and its socket.
+/// Pairs worker indices with sockets so that every worker has a socket and every socket a worker. Connections to a
+/// socket without a worker would hang.
 pub(crate) fn share(sockets: Vec<TcpListener>, workers: usize) -> io::Result<Vec<(usize, TcpListener)>> {
     let copies = (sockets.len()..workers).map(|index| match sockets.get(index % sockets.len().max(1)) {
         Some(socket) => socket.try_clone(),

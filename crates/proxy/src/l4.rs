@@ -1,16 +1,15 @@
-//! Below HTTP: connections and datagrams are passed on as they are, to the backends of one route.
+//! L4 proxying: TCP, TLS and UDP traffic is relayed unchanged to the backends of one route.
 //!
-//! [`tables`] has the routes of a port's listeners, [`choice`] who takes a connection and where it goes, and
-//! [`connection`] passes it on. [`tls`] tells connections apart by the name in their [`client_hello`]; [`udp`]
-//! is a world of its own.
+//! [`select`] selects the route and the endpoint, and [`connection`] relays. [`tls`] routes by the SNI name in the
+//! [`client_hello`]. [`udp`] tracks flows.
 
-mod choice;
 mod client_hello;
 mod connection;
+mod select;
 mod tls;
 pub(crate) mod udp;
 
 use crate::tables::L4Listener;
 pub use client_hello::{ClientHello, ClientHelloReader, NoClientHello};
 pub(crate) use connection::serve;
-pub(crate) use tls::{Named, serve as serve_tls, server_name};
+pub(crate) use tls::{SniMatch, serve as serve_tls, server_name};

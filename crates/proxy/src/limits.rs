@@ -1,4 +1,5 @@
-//! Every limit and timeout of the data plane: one table, from which the options and the documentation follow.
+//! All limits and timeouts of the data plane. The command line options and the documentation are generated from
+//! this table.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,22 +9,22 @@ use std::time::Duration;
 pub struct LimitInfo {
     /// Its name, as `--limit NAME=VALUE` takes it.
     pub name: &'static str,
-    /// Its value where nobody sets another.
+    /// Its default value.
     pub default: LimitValue,
-    /// The least and the greatest number of bytes that it can be, where not every value works.
+    /// Its minimum and maximum in bytes, if it has a range.
     pub range: Option<(Bytes, Bytes)>,
-    /// What it bounds, and why by this much.
+    /// What it limits, and the reason for its default.
     pub reason: &'static str,
 }
 
 /// The value of a limit, with its unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitValue {
-    /// A time; zero turns the limit off.
+    /// A duration; zero turns the limit off.
     Time(Duration),
     /// A number of bytes; zero turns the limit off.
     Bytes(usize),
-    /// A number of things.
+    /// A count.
     Count(usize),
 }
 
@@ -34,36 +35,36 @@ pub enum LimitError {
     #[error("there is no limit named {0}")]
     Unknown(String),
     /// The value does not parse.
-    #[error("{value} is no {unit} for the limit {name}")]
+    #[error("the limit {name} needs a {unit}, not {value}")]
     Malformed {
         /// The limit.
         name: &'static str,
-        /// What was given.
+        /// The value given.
         value: String,
-        /// What would be taken.
+        /// A description of the expected value.
         unit: &'static str,
     },
-    /// With this value nothing could be served.
+    /// The value is outside the range that works.
     #[error("{name} must be from {least} to {most}, not {value}")]
     OutOfRange {
         /// The limit.
         name: &'static str,
-        /// What was given.
+        /// The value given.
         value: String,
-        /// The least that works.
+        /// The minimum.
         least: Bytes,
-        /// The greatest that works.
+        /// The maximum.
         most: Bytes,
     },
 }
 
-/// How a field of [`Limits`] reads and shows its value.
+/// Parsing and display of a [`Limits`] field.
 trait Quantity: Sized {
     fn shown(self) -> LimitValue;
     fn parse(text: &str) -> Option<Self>;
     const UNIT: &'static str;
 
-    /// The value in bytes, for quantities that are some.
+    /// The value in bytes, if it is a size.
     fn bytes(&self) -> Option<Bytes> {
         None
     }
@@ -85,11 +86,11 @@ impl fmt::Display for Bytes {
     }
 }
 
-/// Heads from the smallest that common clients send to the largest that a buffer should have to hold.
+/// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
 const HEADS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
-/// Log queues, which are never unbounded.
+/// The range of log queue sizes; they are never unbounded.
 const QUEUES: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
-/// Flow-control windows, whose upper bound is RFC 9113's (2^31 - 1) in whole KiB.
+/// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
 const WINDOWS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
 impl Quantity for Duration {
@@ -147,7 +148,7 @@ impl Quantity for usize {
 
 macro_rules! limits {
     ($($field:ident: $kind:ty = $default:expr $(, in $range:expr)?, $name:literal, $reason:literal;)*) => {
-        /// The limits and timeouts that a proxy keeps. [`Limits::table()`] explains each.
+        /// The limits and timeouts of a proxy. [`Limits::table()`] describes each.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct Limits {
             $(#[doc = $reason] pub $field: $kind,)*
@@ -173,8 +174,7 @@ macro_rules! limits {
 
             /// Sets a limit by its name.
             ///
-            /// # Errors
-            /// When there is no such limit, or the value is not of its unit or out of its range.
+            /// If the name is unknown, or the value is malformed or out of range.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
                 match name {
                     $($name => self.$field = read($name, value, [$($range)?].first().copied())?,)*
@@ -186,7 +186,7 @@ macro_rules! limits {
     };
 }
 
-/// The value of a limit from what a user wrote.
+/// Parses and validates the value of a limit.
 fn read<T: Quantity>(
     name: &'static str,
     value: &str,
@@ -204,158 +204,162 @@ fn read<T: Quantity>(
 
 limits! {
     connections_per_port: usize = 50_000, "connections-per-port",
-        "Open client connections of one address and port; more are closed at once. Keeps one port from taking \
-         every file descriptor.";
+        "Open client connections per address and port. Further ones are closed immediately. Keeps one port from \
+         using every file descriptor.";
     head_bytes: Bytes = Bytes(64 << 10), in HEADS, "head-bytes",
-        "Request line and fields of a request, the same for every HTTP version; more is answered with 431. Room \
-         for the large cookies seen in practice.";
+        "Size of the request line and headers, for every HTTP version. Larger requests get 431. The default leaves \
+         room for large cookies.";
     client_hello_bytes: Bytes = Bytes(64 << 10), in HEADS, "client-hello-bytes",
-        "The first message of a TLS connection, on ports with TLS listeners; more ends the connection. Far above \
-         what post-quantum key shares and encrypted names take.";
+        "Size of the ClientHello on ports with TLS listeners. A larger one closes the connection. The default is \
+         far above what post-quantum key shares and encrypted names need.";
     head_fields: usize = 256, "head-fields",
-        "Field lines of a head. HTTP/2 clients split cookies into a line each, so a tighter limit meets honest \
-         requests.";
+        "Number of header fields in a request or response. HTTP/2 clients send each cookie as a field, so a lower \
+         limit rejects legitimate requests.";
     body_bytes: Bytes = Bytes(0), "body-bytes",
-        "Body of a request; more is answered with 413. Off, for uploads have no common size.";
+        "Size of a request body. Larger requests get 413. Off by default, because uploads have no typical size.";
     head_timeout: Duration = Duration::from_secs(10), "head-timeout",
-        "From the first byte of a request, or from accepting for the first one, to the end of its head, the TLS \
-         handshake and the PROXY header included each; then 408 and close. Bounds slowloris.";
+        "Time to receive a request head, from its first byte or, for the first request, from accepting. The TLS \
+         handshake and the PROXY header count towards it. On expiry the client gets 408 and the connection closes. \
+         Limits slowloris attacks.";
     idle_timeout: Duration = Duration::from_secs(75), "idle-timeout",
-        "A client connection without a request. Longer than the 60 s after which common load balancers in front \
-         close theirs, so that they never send into a closing connection.";
+        "Idle time of a client connection between requests. Longer than the 60 s of common load balancers, so that \
+         they never send on a closing connection.";
     body_timeout: Duration = Duration::from_secs(60), "body-timeout",
-        "Silence of a client that owes body bytes, or that does not read what it asked for; tunnels are exempt. \
-         Bounds slow bodies and slow readers.";
+        "Time that a client may stall while sending a body or reading a response. Tunnels are exempt. Limits \
+         slow-body and slow-read attacks.";
     udp_flows: usize = 8192, "udp-flows",
-        "Clients of a UDP listener's address, a worker, each with a socket towards its endpoint. Where all are taken, \
-         the oldest that was never answered makes room. Bounds what forged addresses cost.";
+        "UDP flows per listener address and worker; each has a socket to its endpoint. At the limit, the oldest \
+         flow without a reply is evicted. Limits the cost of spoofed addresses.";
     udp_idle_timeout: Duration = Duration::from_secs(60), "udp-idle-timeout",
-        "Silence of a UDP flow in both directions, which is the only end that it knows. Longer than resolvers and \
-         games are silent; a client that speaks again later may meet another endpoint.";
+        "Idle time of a UDP flow in both directions, after which it ends. Longer than typical pauses of resolvers \
+         and games. A client that resumes later may get another endpoint.";
     tcp_idle_timeout: Duration = Duration::from_secs(3600), "tcp-idle-timeout",
-        "Silence of both sides of a connection that a TCPRoute or TLSRoute passes on, a side that does not read \
-         included. Longer than the keep-alive of databases and message brokers; bounds what vanished peers hold.";
+        "Idle time of a TCPRoute or TLSRoute connection in both directions, including when one side does not read. \
+         Longer than the keepalive of databases and message brokers. Frees the connections of dead peers.";
     connect_timeout: Duration = Duration::from_secs(5), "connect-timeout",
-        "Connecting to an endpoint, name resolution included; then another endpoint is tried once.";
+        "Time to connect to an endpoint, including DNS resolution. On expiry another endpoint is tried once.";
     upstream_send_timeout: Duration = Duration::from_secs(60), "upstream-send-timeout",
-        "Silence of an endpoint that has no room for more of a request; then 504. Longer than backends are merely \
-         busy; bounds what an upload to one that hangs holds.";
+        "Time that an endpoint may stall while a request is sent to it. On expiry the client gets 504. Long enough \
+         for a busy backend; frees uploads to one that hangs.";
     ejection_failures: usize = 5, "ejection-failures",
-        "Requests in a row to which an endpoint gave no answer at all, because no connection could be had or it ended \
-         without one; then it is shut out. Enough that a restart between two of them is no matter.";
+        "Consecutive failures before outlier detection ejects an endpoint. A failure is a failed connect, or a \
+         connection that closes without a response. High enough to tolerate a restart.";
     ejection_time: Duration = Duration::from_secs(30), "ejection-time",
-        "How long an endpoint is shut out the first time; zero shuts none out. Each time soon after doubles it. At most \
-         half of a backend's endpoints are shut out at once, and a single one never is.";
+        "Duration of an endpoint's first ejection; zero disables outlier detection. It doubles with each repeated \
+         ejection. At most half of a backend's endpoints are ejected at once, and a single endpoint never is.";
     max_ejection_time: Duration = Duration::from_secs(300), "max-ejection-time",
-        "How long an endpoint is shut out at most, and how long it has to do well for the times before to be forgotten.";
+        "Maximum duration of an ejection. An endpoint that stays healthy this long starts again at `ejection-time`.";
     slow_start: Duration = Duration::from_secs(10), "slow-start",
-        "The time in which the share of an endpoint that joins others, or was shut out, grows from a tenth to the \
-         whole; zero gives it at once. Room to fill caches, and short enough for a backend that grows under load.";
+        "Time in which a new or returning endpoint ramps up from a tenth to its full share of requests; zero \
+         disables slow start. Long enough to warm caches, short enough for scaling under load.";
     upstream_idle_timeout: Duration = Duration::from_secs(4), "upstream-idle-timeout",
-        "A pooled connection to an endpoint. Shorter than the keep-alive of common backends (Node.js closes after \
-         5 s), so that requests are not sent into a connection that is being closed.";
+        "Idle time of a pooled HTTP/1 connection. Shorter than the keepalive of common backends (5 s in Node.js), \
+         so that requests are not sent on a closing connection.";
     upstream_idle_connections: usize = 256, "upstream-idle-connections",
-        "Pooled connections to one endpoint, a worker; more are closed after their request.";
+        "Idle pooled connections per endpoint and worker. Further ones are closed after their request.";
     pinned_connections: usize = 8, "pinned-connections",
-        "Idle backend connections that one client connection keeps because they carried NTLM or Negotiate credentials; \
-         beyond that the oldest is closed. More than the parallel requests of a browser.";
+        "Idle backend connections pinned to one client connection because they carried NTLM or Negotiate \
+         credentials. Beyond it the oldest is closed. More than a browser's parallel requests.";
     failure_log_interval: Duration = Duration::from_secs(30), "failure-log-interval",
-        "The least time between two log lines about failures of one backend for one reason; zero logs every failure.";
+        "Minimum interval between log lines about failures of one backend for one reason; zero logs every failure.";
     upstream_requests: usize = 10_000, "upstream-requests",
-        "Requests that wait for or talk to one backend at the same time, a worker; more are answered with 503. \
-         Keeps one slow backend from taking every connection.";
+        "Concurrent requests per backend and worker, pending or active. Further ones get 503. Keeps one slow \
+         backend from using every connection.";
     h2_ping: Duration = Duration::from_secs(60), "h2-ping",
-        "Silence of an HTTP/2 client with open streams, after which it is asked whether it lives: a stream of gRPC may \
-         be silent for as long as its users like, and its client be gone.";
+        "Silence of an HTTP/2 client with open streams before a keepalive PING is sent. A gRPC stream may be idle \
+         indefinitely, so this is how a dead client is detected.";
     h2_ping_timeout: Duration = Duration::from_secs(20), "h2-ping-timeout",
-        "Waiting for the answer to that; then the connection and its streams end.";
+        "Time to wait for the reply to that PING. On expiry the connection and its streams are closed.";
     replay_bytes: Bytes = Bytes(64 << 10), "replay-bytes",
-        "How much of a request's body is kept until its answer begins, to be sent anew where the rule retries, or an \
-         HTTP/2 endpoint says that it did not process it. Room for most gRPC calls; a longer request is not retried.";
+        "Request body bytes buffered until the response starts, for retries and for requests that an HTTP/2 \
+         endpoint did not process. Enough for most gRPC calls. Larger requests are not retried.";
     copied_bytes: Bytes = Bytes(64 << 20), "copied-bytes",
-        "Bodies that are kept to be sent anew or on their way to mirrors, all of a worker together. Beyond it further \
-         requests are not retried and lose their copies.";
+        "Total body bytes per worker buffered for retries and mirrors. Beyond it, further requests are neither \
+         retried nor mirrored.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
-        "Requests that share an HTTP/2 connection to an endpoint; more open another one, as they do where the \
-         endpoint allows fewer. RFC 9113 advises endpoints to allow no fewer than 100.";
+        "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
+         requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
     upstream_h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "upstream-h2-window-bytes",
-        "Flow-control window of a stream to an endpoint: how much of an answer waits in memory for a slow client.";
+        "Flow-control window of an upstream HTTP/2 stream: how much of a response is buffered for a slow client.";
     upstream_h2_connection_window_bytes: Bytes = Bytes(16 << 20), in WINDOWS, "upstream-h2-connection-window-bytes",
-        "Flow-control window of an HTTP/2 connection to an endpoint. Room for as many slow clients as have a full \
-         stream window each, so that they do not stop the others.";
+        "Flow-control window of an upstream HTTP/2 connection. Large enough that many slow clients with full stream \
+         windows do not block the others.";
     upstream_h2_idle_timeout: Duration = Duration::from_secs(60), "upstream-h2-idle-timeout",
-        "An HTTP/2 connection to an endpoint without a request. Longer than for HTTP/1: an endpoint that closes one \
-         says first which requests it will not take.";
+        "Idle time of an upstream HTTP/2 connection. Longer than for HTTP/1, because GOAWAY identifies the requests \
+         that a closing endpoint did not process.";
     upstream_h2_ping: Duration = Duration::from_secs(360), "upstream-h2-ping",
-        "Silence of an endpoint that owes answers over HTTP/2, after which it is asked whether it lives. Longer than \
-         the five minutes below which gRPC servers take pings for abuse.";
+        "Silence of an HTTP/2 endpoint with open streams before a keepalive PING is sent. gRPC servers treat \
+         intervals below five minutes as abuse.";
     upstream_h2_ping_timeout: Duration = Duration::from_secs(20), "upstream-h2-ping-timeout",
-        "Waiting for the answer to that; then the connection and its requests end.";
+        "Time to wait for the reply to that PING. On expiry the connection is closed and its requests fail.";
     mirror_requests: usize = 1_000, "mirror-requests",
-        "Copies of requests on their way to mirrors, a worker; there are no more. Keeps slow mirrors from taking every \
-         connection.";
+        "Concurrent mirrored requests per worker. Further requests are not mirrored. Keeps slow mirrors from using \
+         every connection.";
     mirror_bytes: Bytes = Bytes(256 << 10), "mirror-bytes",
-        "How much of a body waits in memory for a mirror; a slower one loses its copy, so that it never slows the \
-         request.";
+        "Body bytes buffered for a mirror. If it falls further behind, the mirrored request is dropped, so that it \
+         never slows the original.";
     mirror_timeout: Duration = Duration::from_secs(15), "mirror-timeout",
-        "Answering a copy, once it was taken. Nobody waits for the answer; bounds what a mirror that hangs holds.";
+        "Time for a mirror to respond once the request was sent. No client waits for it. Frees requests to a mirror \
+         that hangs.";
     access_log_bytes: Bytes = Bytes(16 << 20), in QUEUES, "access-log-bytes",
-        "Lines that wait to be written to one access log; more are lost, and counted. About 16,000 lines of JSON.";
+        "Queue size of each access log. Lines that do not fit are dropped and counted. The default holds about \
+         16,000 JSON lines.";
     telemetry_batches: usize = 64, "telemetry-batches",
-        "Batches of log records, spans and metrics on their way to collectors, a worker, of about 256 KiB at most; more are \
-         lost, and counted. Bounds what a slow collector holds.";
+        "OTLP batches in flight per worker, each of at most about 256 KiB. Further ones are dropped and counted. \
+         Limits the memory that a slow collector ties up.";
     telemetry_timeout: Duration = Duration::from_secs(10), "telemetry-timeout",
-        "Telling a collector of one batch, connecting included; then it is lost. As long as OpenTelemetry's own exporters wait.";
+        "Time to export one OTLP batch, including connecting. On expiry the batch is dropped. The same as in \
+         OpenTelemetry's own exporters.";
     auth_timeout: Duration = Duration::from_secs(10), "auth-timeout",
-        "Asking a service whether a request may pass, connecting included; then 504. Longer than such services take, and \
-         short enough to tell a client that still waits.";
+        "Time for an external authorization check, including connecting. On expiry the client gets 504. Longer than \
+         such services need, and short enough that the client is still waiting.";
     auth_answer_bytes: Bytes = Bytes(64 << 10), "auth-answer-bytes",
-        "How much of that service's answer is passed on to a client whose request may not pass; of a longer one only \
-         status and fields are.";
+        "Body size of an authorization service's denial that is returned to the client. Of a larger response, only \
+         the status and headers are returned.";
     upstream_head_bytes: Bytes = Bytes(64 << 10), in HEADS, "upstream-head-bytes",
-        "Status line and fields of an answer; more is answered with 502.";
+        "Size of a response's status line and headers. A larger response becomes 502.";
     interim_responses: usize = 16, "interim-responses",
-        "Answers with status 1xx that a backend may send before the final one; more is answered with 502.";
+        "Number of 1xx responses that a backend may send before the final one. More result in 502.";
     h2_streams: usize = 128, "h2-streams",
-        "Concurrent streams of an HTTP/2 connection. RFC 9113 advises no fewer than 100.";
+        "Concurrent streams per HTTP/2 client connection. RFC 9113 recommends at least 100.";
     h2_resets: usize = 100, "h2-resets",
-        "Streams of an HTTP/2 connection that the client resets, or makes us reset, before their answer ended, in \
-         any ten seconds; more end the connection. Bounds rapid reset and MadeYouReset.";
+        "Streams per HTTP/2 connection in any ten seconds that the client resets, or makes the proxy reset, before \
+         their response ends. More close the connection. Limits Rapid Reset and MadeYouReset attacks.";
     h2_control_frames: usize = 10_000, "h2-control-frames",
-        "Frames of an HTTP/2 connection that carry no request (SETTINGS, PING, PRIORITY, CONTINUATION, unknown \
-         ones) in any ten seconds; more end the connection. Far above what clients send to measure their latency.";
+        "Frames without a request (SETTINGS, PING, PRIORITY, CONTINUATION, unknown types) per HTTP/2 connection in \
+         any ten seconds. More close the connection. Far above what clients send to measure latency.";
     h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "h2-window-bytes",
-        "Flow-control window of an HTTP/2 stream: how much of a request's body waits in memory for a slow backend.";
+        "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend.";
     h2_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h2-connection-window-bytes",
-        "Flow-control window of an HTTP/2 connection, for all its streams together.";
+        "Flow-control window of an HTTP/2 connection, shared by all its streams.";
     h3_streams: usize = 128, "h3-streams",
-        "Concurrent requests of an HTTP/3 connection. RFC 9114 advises no fewer than 100.";
+        "Concurrent requests per HTTP/3 connection. RFC 9114 recommends at least 100.";
     h3_resets: usize = 100, "h3-resets",
-        "Requests of an HTTP/3 connection that the client cancels, or makes us cancel, before their answer ended, in any \
-         ten seconds; more end the connection.";
+        "Requests per HTTP/3 connection in any ten seconds that the client cancels, or makes the proxy cancel, \
+         before their response ends. More close the connection.";
     h3_control_frames: usize = 10_000, "h3-control-frames",
-        "Frames and streams of an HTTP/3 connection that carry no request, in any ten seconds; more end the connection.";
+        "Frames and streams without a request per HTTP/3 connection in any ten seconds. More close the connection.";
     h3_ping: Duration = Duration::from_secs(20), "h3-ping",
-        "How often an HTTP/3 client with open requests hears that they live, so that one that is silent keeps its \
-         connection. Shorter than the 30 s of silence after which common clients give up; zero says nothing.";
+        "Keepalive interval for HTTP/3 connections with open requests, so that an idle request keeps its \
+         connection. Shorter than the 30 s idle timeout of common clients; zero disables it.";
     h3_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "h3-window-bytes",
-        "Flow-control window of an HTTP/3 request: how much of its body waits in memory for a slow backend.";
+        "Flow-control window of an HTTP/3 request: how much of its body is buffered for a slow backend.";
     h3_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h3-connection-window-bytes",
-        "Flow-control window of an HTTP/3 connection, for all its requests together.";
+        "Flow-control window of an HTTP/3 connection, shared by all its requests.";
     h3_send_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h3-send-bytes",
-        "What an HTTP/3 connection keeps of answers until the client has acknowledged it. Room for 80 Mbit/s at a round \
-         trip of 100 ms; bounds what clients hold that read nothing.";
+        "Unacknowledged response bytes per HTTP/3 connection. Enough for 80 Mbit/s at a round-trip time of 100 ms. \
+         Limits the memory of clients that do not read.";
     quic_handshakes: usize = 256, "quic-handshakes",
-        "QUIC handshakes of clients that have not shown their address to be theirs, a port and worker; while there are \
-         more, clients are asked to show it first (Retry). Bounds what forged addresses cost.";
+        "Concurrent QUIC handshakes with unvalidated client addresses, per port and worker. Further clients get a \
+         Retry packet. Limits the cost of spoofed addresses.";
     drain_idle_timeout: Duration = Duration::from_secs(5), "drain-idle-timeout",
-        "A client connection without a request while the proxy drains. Long enough that a request under way still \
+        "Idle time of a client connection while the proxy drains. Long enough that a request already in transit \
          finds it open.";
     revoked_client_time: Duration = Duration::from_secs(60), "revoked-client-time",
-        "A connection whose client certificate is of an authority that is trusted no more: what runs on it may end in \
-         this time; it takes nothing new.";
+        "Grace period for a connection whose client certificate's CA is no longer trusted. Requests in progress may \
+         finish; new ones are not accepted.";
     accept_pause: Duration = Duration::from_millis(100), "accept-pause",
-        "Pause of accepting after the system refused a connection for want of file descriptors or memory.";
+        "Pause before accepting again after the system ran out of file descriptors or memory.";
 }
 
 #[cfg(test)]
@@ -390,7 +394,7 @@ mod tests {
         assert_eq!(limits, Limits::default());
     }
 
-    /// A head that holds no request line, or a window that takes no byte, would refuse everything.
+    /// A head limit too small for a request line, or an empty window, would reject every request.
     #[test]
     fn a_limit_that_is_too_small_to_work_is_refused_with_its_range() {
         let said =

@@ -1,9 +1,9 @@
-//! Listening sockets: one set per address and port, a socket of it for every worker.
+//! Listening sockets: each address and port has one socket per worker.
 
 pub(crate) mod balance;
 pub(crate) mod bind;
+pub(crate) mod exhaustion;
 pub(crate) mod proxy_protocol;
-pub(crate) mod scarcity;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,23 +13,23 @@ use portcullis_model::BindAddress;
 /// An address and port that is bound, shared by all workers.
 #[derive(Debug)]
 pub(crate) struct OpenPort {
-    /// As the model names it.
+    /// The address in the model.
     pub(crate) address: BindAddress,
-    /// As the system has it.
+    /// The address that is bound.
     pub(crate) local: SocketAddr,
-    /// Clients begin with a PROXY header.
+    /// Connections start with a PROXY protocol header.
     pub(crate) proxy_protocol: bool,
     connections: AtomicUsize,
 }
 
-/// One of a port's connections.
+/// One connection's share of a port's connection limit.
 pub(crate) struct ConnectionSlot(std::sync::Arc<OpenPort>);
 
 /// An accepted connection's peer, and its share of the port's limit and of a worker's load.
 pub(crate) struct Accepted {
     pub(crate) peer: SocketAddr,
     pub(crate) slot: ConnectionSlot,
-    pub(crate) seat: balance::Seat,
+    pub(crate) assignment: balance::Assignment,
 }
 
 impl OpenPort {
@@ -37,7 +37,7 @@ impl OpenPort {
         OpenPort { address, local, proxy_protocol, connections: AtomicUsize::new(0) }
     }
 
-    /// Takes one of `limit` connections, if one is left.
+    /// Reserves a connection, unless the port has `limit` already.
     pub(crate) fn admit(self: &std::sync::Arc<OpenPort>, limit: usize) -> Option<ConnectionSlot> {
         let slot = ConnectionSlot(std::sync::Arc::clone(self));
         let before = self.connections.fetch_add(1, Ordering::Relaxed);

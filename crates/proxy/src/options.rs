@@ -1,4 +1,4 @@
-//! What a proxy is started with.
+//! The startup options of a proxy.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -10,43 +10,45 @@ use portcullis_telemetry::AccessLogOptions;
 use crate::clock::Clock;
 use crate::limits::Limits;
 
-/// How a proxy runs; all of it is fixed while it lives.
+/// The startup options of a proxy. They cannot change while it runs.
 #[derive(Clone, Debug)]
 pub struct ProxyOptions {
     /// Worker threads; each has its own sockets and upstream connections. At least 1.
     pub workers: usize,
-    /// Added to every port that the model names, so that a developer needs no privileges. Redirects carry it.
+    /// Added to every port in the model, so that a developer needs no privileges. Redirects include it.
     pub port_offset: u16,
-    /// Where `/metrics`, `/readyz` and `/livez` are served; none turns them off. No backend can be this address.
+    /// The address of `/metrics`, `/readyz` and `/livez`; `None` turns them off. It is never allowed as a backend.
     pub admin: Option<SocketAddr>,
-    /// Where backends may be.
+    /// The addresses that backends may have.
     pub upstreams: UpstreamScope,
-    /// Whose `X-Forwarded-*`, `x-request-id` and `x-forwarded-client-cert` are believed, and, unless this is empty,
-    /// whose PROXY headers. Behind a PROXY header it is the client named there that is looked for.
+    /// Peers whose `X-Forwarded-*`, `x-request-id` and `x-forwarded-client-cert` headers are trusted. If not empty,
+    /// only they may send PROXY protocol headers. After a PROXY header, the client address in it is what is
+    /// matched.
     pub trusted_proxies: Vec<IpNet>,
-    /// Ports of the model at which every connection begins with a PROXY header. Whoever reaches them can name any
-    /// client, unless `trusted_proxies` says who may.
+    /// Ports of the model that require the PROXY protocol. Any peer can claim any client address there, unless
+    /// `trusted_proxies` restricts it.
     pub proxy_protocol_ports: Vec<u16>,
-    /// A line for each request.
+    /// The built-in access log.
     pub access_log: Option<AccessLogOptions>,
-    /// A request from a trusted proxy that carries this header gets it in its answer, saying how it was handled.
+    /// If a request from a trusted proxy has this header, the response has it too and describes how the request was
+    /// routed.
     pub debug_header: Option<HeaderName>,
     /// Limits and timeouts.
     pub limits: Limits,
-    /// Where the proxy stands, as far as it is known before it starts: see [`ProxyHandle::locate`].
+    /// The proxy's locality, if it is known at startup; see [`ProxyHandle::locate`].
     ///
     /// [`ProxyHandle::locate`]: crate::ProxyHandle::locate
     pub locality: Locality,
-    /// The time by which endpoints are judged.
+    /// The clock of outlier detection and slow start.
     pub clock: Clock,
 }
 
-/// How a proxy stops without failing requests.
+/// The timing of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drain {
-    /// How long it goes on accepting, not ready, while load balancers notice.
+    /// How long the proxy keeps accepting while it reports not ready, so that load balancers can notice.
     pub delay: Duration,
-    /// How long open exchanges may last after that.
+    /// How long requests in progress may continue after that.
     pub timeout: Duration,
 }
 
@@ -80,7 +82,7 @@ impl ProxyOptions {
     }
 }
 
-/// As many workers as the process has cores, by its affinity and its cgroup's CPU quota.
+/// The number of cores available to the process, given its CPU affinity and cgroup quota.
 #[must_use]
 pub fn default_workers() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get)

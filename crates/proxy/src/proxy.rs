@@ -12,36 +12,35 @@ use portcullis_model::{BindAddress, Locality, Model};
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, OpenLogError};
 
 use crate::admin;
-use crate::control::{Control, Controller};
+use crate::control::{Control, ControlThread};
 use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{Bequest, Estate};
 use crate::shared::{Phase, Shared};
 
-/// How often the end of the last connection is looked for while draining.
+/// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
 
 /// The native data plane.
 pub struct Proxy;
 
-/// A running proxy. It ends at once when this is dropped; [`ProxyHandle::drain`] before that lets it end in peace.
+/// A running proxy. Dropping this stops it immediately; call [`ProxyHandle::drain`] first for a graceful shutdown.
 pub struct ProxyHandle {
     shared: Arc<Shared>,
     control: Arc<Control>,
     admin: Option<SocketAddr>,
-    /// A handle on the admin endpoint's socket, for a successor.
+    /// A duplicate of the admin socket, for a handover.
     admin_socket: Mutex<Option<TcpListener>>,
-    controller: Controller,
+    control_thread: ControlThread,
 }
 
-/// What became of an address that the model names.
+/// The result of binding an address of the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// As the model names it.
+    /// The address in the model.
     pub address: BindAddress,
-    /// Where connections are accepted, or why they are not. A failed bind is tried again, and reported again when
-    /// its result changes.
+    /// The bound address, or the failure. A failed bind is retried, and reported again when its result changes.
     pub result: Result<SocketAddr, BindFailure>,
 }
 
@@ -71,11 +70,10 @@ impl From<OpenLogError> for StartError {
 impl Proxy {
     /// Starts the threads of a proxy; it serves nothing until [`ProxyHandle::apply`].
     ///
-    /// What becomes of the addresses of each model comes through the channel, in order, as it becomes known; the
-    /// channel ends with the proxy. Addresses whose sockets are inherited are not bound.
+    /// The channel reports bind results in order, and closes when the proxy stops. Addresses with inherited sockets
+    /// are not bound again.
     ///
-    /// # Errors
-    /// When the admin address or the access log cannot be had, or the system gives no threads.
+    /// If the admin address cannot be bound, the access log cannot be opened, or a thread cannot be started.
     pub fn start(
         mut options: ProxyOptions,
         mut inherited: Inherited,
@@ -91,26 +89,25 @@ impl Proxy {
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
         let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::handle).transpose()?);
-        let controller = Controller::start(&control, admin)?;
-        Ok((ProxyHandle { shared, control, admin: local, admin_socket, controller }, reports))
+        let control_thread = ControlThread::start(&control, admin)?;
+        Ok((ProxyHandle { shared, control, admin: local, admin_socket, control_thread }, reports))
     }
 }
 
 impl ProxyHandle {
-    /// Serves a model from now on. Tables are built on the calling thread and swapped in place; open connections
-    /// notice nothing. Addresses that are new are bound before this returns, and reported; ports that are gone are
-    /// closed.
+    /// Starts serving a model. Tables are built on the calling thread and swapped in without affecting open
+    /// connections. New addresses are bound and reported before this returns; removed ports are closed.
     pub fn apply(&self, model: &Arc<Model>) {
         self.control.apply(model);
     }
 
-    /// Prefers the endpoints that are meant for a proxy that stands there, from now on.
+    /// Sets the proxy's locality, for topology-aware endpoint selection.
     pub fn locate(&self, at: Locality) {
         self.control.locate(at);
     }
 
-    /// Counts a message of configuration that came from a controller: its bytes, the resources in it, and how many of these
-    /// are refused.
+    /// Counts a configuration message from a controller: its bytes, its resources, and how many of those were
+    /// rejected.
     pub fn count_taken(&self, bytes: u64, resources: u64, refused: u64) {
         self.shared.xds.add(bytes, resources, refused);
     }
@@ -121,11 +118,10 @@ impl ProxyHandle {
         self.admin
     }
 
-    /// What a process that is to take over needs: sockets, at which both may accept and receive, but for those of QUIC,
-    /// where this one receives until [`ProxyHandle::leave`].
+    /// Prepares a handover to a new process. Both processes may use the sockets, except those of QUIC, on which
+    /// only this one receives until [`ProxyHandle::leave`].
     ///
-    /// # Errors
-    /// When the system gives no descriptors.
+    /// If file descriptors cannot be allocated.
     pub fn bequest(&self) -> io::Result<Bequest> {
         let mut bequest = self.control.bequest()?;
         let admin = self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner);
@@ -133,54 +129,52 @@ impl ProxyHandle {
         Ok(bequest)
     }
 
-    /// Where this process serves QUIC, or will once its predecessor has left.
+    /// The addresses on which this process serves QUIC, or will after the handover.
     #[must_use]
     pub fn quic_addresses(&self) -> Vec<SocketAddr> {
         self.control.quic_addresses()
     }
 
-    /// Receives at the ports of QUIC from now on, with nobody else, and passes on what is for connections of the
-    /// processes before this one.
+    /// Starts receiving on the QUIC ports, and forwards packets of existing connections to the previous processes.
     pub fn succeed(&self, estate: Estate) {
-        self.control.take_estate(estate);
+        self.control.take_over_quic(estate);
     }
 
-    /// Closes inherited sockets that no listener has taken: clients would connect to them and wait in vain.
+    /// Closes inherited sockets that no listener uses; otherwise clients would connect to them and hang.
     pub fn close_unclaimed(&self) {
         self.control.close_unclaimed();
     }
 
-    /// Leaves to a successor, which serves by now, what two cannot share: the admin address, the datagrams of clients,
-    /// and those ports of QUIC at which it serves.
+    /// Completes a handover once the new process is serving. Gives up what the two cannot share: the admin address,
+    /// UDP traffic, and the QUIC ports listed in `quic`.
     ///
-    /// UDP flows go on as long as their endpoints answer; what their clients say from now on begins others there.
-    /// Connections of QUIC go on until they have ended, with what the successor passes on to this process.
+    /// UDP flows continue as long as their endpoints send; further client datagrams start new flows in the new
+    /// process. QUIC connections continue until they close, with their packets forwarded by the new process.
     pub fn leave(&self, bequest: Bequest, quic: &[SocketAddr]) -> Estate {
-        let estate = self.control.leave_quic(bequest, quic);
+        let estate = self.control.hand_over_quic(bequest, quic);
         self.shared.leave();
-        self.controller.close_admin();
+        self.control_thread.close_admin();
         self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner).take();
         estate
     }
 
-    /// Opens the files of access logs anew, after they were moved away; false if there is no such file.
+    /// Reopens the access log files after rotation. Returns false if there are none.
     ///
-    /// # Errors
-    /// When it cannot be opened; the one that was open before is then still written to.
+    /// If a file cannot be opened. The previous one then stays in use.
     pub fn reopen_access_log(&self) -> io::Result<bool> {
         let own = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
         let configured = self.shared.logs.reopen();
         Ok(own? | configured?)
     }
 
-    /// Connections of clients that are open.
+    /// The number of open client connections.
     #[must_use]
     pub fn open_connections(&self) -> u64 {
         self.shared.open_connections()
     }
 
-    /// Ends in peace: says that it is not ready, goes on accepting for `delay`, then ends what is open, for
-    /// `timeout` at most. Blocks until then; true if nothing had to be cut. Dropping the handle cuts it short.
+    /// Shuts down gracefully: reports not ready, keeps accepting for `delay`, then waits up to `timeout` for
+    /// connections to finish. Blocks, and returns true if all did. Dropping the handle closes the rest.
     pub fn drain(&self, drain: Drain) -> bool {
         self.shared.advance(Phase::Leaving);
         std::thread::sleep(drain.delay);
@@ -196,7 +190,7 @@ impl ProxyHandle {
     /// True if the last connection has ended before the deadline.
     fn wait_for_connections(&self, deadline: Instant) -> bool {
         loop {
-            std::thread::sleep(DRAIN_POLL); // the workers take in first what has come before they were told
+            std::thread::sleep(DRAIN_POLL); // lets the workers first accept what is in their backlogs
             if self.shared.open_connections() == 0 && self.shared.balance.is_empty() {
                 return true;
             }
@@ -207,12 +201,13 @@ impl ProxyHandle {
     }
 }
 
-/// Each connection is a descriptor, and the usual soft limit is there for programs that use select.
+/// Raises the soft limit to the hard one. Every connection needs a descriptor, and the usual soft limit exists only
+/// for programs that use `select`.
 fn raise_descriptor_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     let raised = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
     if let Err(error) = raised {
-        tracing::warn!(%error, "the limit of file descriptors stays as it was");
+        tracing::warn!(%error, "cannot raise the file descriptor limit");
     }
 }

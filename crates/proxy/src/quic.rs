@@ -1,31 +1,31 @@
 //! QUIC: a socket and an endpoint for each worker and port that serves HTTP/3.
 //!
-//! The kernel chooses a worker by both addresses of a datagram, so a client whose address changes reaches another one.
-//! Each connection ID that we issue carries the number of the worker that has the connection, and a datagram that
-//! came to another is handed over. It carries the number of the process too: one that takes a port over receives all
-//! its datagrams, hands those of earlier processes on to them, and what these have to say they send themselves.
+//! The kernel picks a worker by a datagram's addresses, so a client that migrates reaches a different one. Each
+//! connection ID that we issue therefore encodes the worker that owns the connection, and other workers forward its
+//! packets. It also encodes the process generation: after a handover the new process receives all packets and
+//! forwards those of existing connections to the old process, which sends its own packets directly.
 //!
-//! Read in this order: [`connection_id`] (the numbers), [`identity`] (what successive processes have in common),
-//! [`junction`] (where the ways of a port's datagrams meet), [`socket`] (handing over), [`earlier`] and [`relay`] (to
-//! earlier processes), [`openings`] (connections that have no ID of ours yet), [`succession`] (a takeover), [`crypto`]
-//! (whose settings a handshake has), [`endpoint`] (from datagrams to connections).
+//! Read in this order: [`connection_id`] (the encoding), [`identity`] (the secret shared by successive processes),
+//! [`port_state`] (a port's shared state), [`socket`] (forwarding between workers), [`predecessors`] and [`relay`]
+//! (forwarding to old processes), [`initial_ids`] (connections without one of our IDs yet), [`handover`] (the
+//! handover), [`crypto`] (TLS settings by SNI), [`endpoint`] (accepting connections).
 
 mod connection_id;
 mod crypto;
-mod earlier;
 mod endpoint;
+mod handover;
 mod identity;
-mod junction;
-mod openings;
+mod initial_ids;
+mod port_state;
+mod predecessors;
 mod relay;
 mod socket;
-mod succession;
 
-pub(crate) use endpoint::{Handshake, Place, serve};
+pub(crate) use endpoint::{EndpointSetup, Handshake, serve};
+pub(crate) use handover::PreparedPort;
 pub(crate) use identity::Keys;
-pub(crate) use junction::Junction;
+pub(crate) use port_state::PortState;
 pub(crate) use socket::Sockets;
-pub(crate) use succession::Parting;
 
+pub use handover::{Bequest, Estate, NoEstate};
 pub use identity::Identity;
-pub use succession::{Bequest, Estate, NoEstate};

@@ -24,22 +24,22 @@ use crate::{accept, quic};
 /// How often expired upstream connections are closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a worker is told.
+/// A command from the control thread, or from another worker.
 pub(crate) enum Command {
-    /// Accept at this socket of a port's set.
+    /// Accept connections on this socket.
     Listen(Arc<OpenPort>, StdListener),
     /// Serve a connection that another worker has accepted.
     Serve(TcpStream, Accepted),
-    /// Serve the datagrams that come to this socket of a port's set.
+    /// Serve UDP on this socket.
     Datagrams(Arc<OpenPort>, UdpSocket),
-    /// Serve QUIC at this place.
-    Quic(Box<quic::Place>),
-    /// Accept no more at a port, but for what is queued.
+    /// Serve QUIC on this port.
+    Quic(Box<quic::EndpointSetup>),
+    /// Stop accepting on a port, after serving the connections in its backlog.
     Close(BindAddress),
-    /// There is a new configuration: let go of the old one, and of endpoints that have gone from these backends, even
-    /// without requests.
+    /// The configuration changed: release the old one, and the removed endpoints of these clusters, without waiting
+    /// for a request.
     Refresh(Arc<[Arc<Cluster>]>),
-    /// The phase has become [`Phase::Draining`]: accept no more and let idle connections look at it.
+    /// Draining has begun: stop accepting and wake idle connections.
     Drain,
 }
 
@@ -59,7 +59,7 @@ impl WorkerHandle {
         let serve = move |stream, accepted| {
             let _ = inbox.upgrade().map(|inbox| inbox.send(Command::Serve(stream, accepted)));
         };
-        shared.balance.enrol(index, Box::new(serve));
+        shared.balance.register(index, Box::new(serve));
         let (ready, is_ready) = std::sync::mpsc::channel();
         let shared = Arc::clone(shared);
         let body = move || match runtime() {
@@ -76,8 +76,8 @@ impl WorkerHandle {
         Ok(WorkerHandle { commands: Some(commands), thread: Some(thread) })
     }
 
-    pub(crate) fn tell(&self, command: Command) {
-        // A worker that has ended needs to be told nothing.
+    pub(crate) fn send(&self, command: Command) {
+        // Sending fails only if the worker has already stopped.
         let _ = self.commands.as_ref().map(|commands| commands.send(command));
     }
 }
@@ -98,7 +98,7 @@ async fn run(index: usize, shared: Arc<Shared>, commands: mpsc::UnboundedReceive
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     run_commands(Rc::clone(&worker), commands).await;
     worker.exports.close();
-    let _ = exporting.await; // it ends by itself and has nothing to say
+    let _ = exporting.await; // it stops by itself and returns nothing
 }
 
 async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<Command>) {
@@ -113,7 +113,7 @@ async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<
                     tokio::task::spawn_local(accept::accept(Rc::clone(&worker), listener, port, closes));
                 }
                 Err(error) => {
-                    tracing::error!(address = %port.local, %error, "a socket cannot be accepted at");
+                    tracing::error!(address = %port.local, %error, "cannot accept on a socket");
                 }
             },
             Command::Serve(stream, accepted) => accept::take_over(&worker, stream, accepted),
@@ -121,12 +121,12 @@ async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<
                 let close = closing.entry(port.address).or_insert_with(|| watch::channel(false).0);
                 tokio::task::spawn_local(datagrams(Rc::clone(&worker), socket, port, close.subscribe()));
             }
-            Command::Quic(place) => {
-                let close = quic_closing.entry(place.port.address).or_insert_with(|| watch::channel(false).0);
-                // An endpoint that waits for its last connections goes on.
+            Command::Quic(setup) => {
+                let close = quic_closing.entry(setup.port.address).or_insert_with(|| watch::channel(false).0);
+                // Reopens an endpoint that is still draining its last connections.
                 let _ = close.send(false);
                 if close.is_closed() {
-                    tokio::task::spawn_local(quic(Rc::clone(&worker), *place, close.subscribe()));
+                    tokio::task::spawn_local(quic(Rc::clone(&worker), *setup, close.subscribe()));
                 }
             }
             Command::Close(address) => {
@@ -162,14 +162,14 @@ async fn datagrams(
     closes: watch::Receiver<bool>,
 ) {
     if let Err(error) = udp::serve(worker, socket, Arc::clone(&port), closes).await {
-        tracing::error!(address = %port.local, %error, "datagrams cannot be received");
+        tracing::error!(address = %port.local, %error, "cannot receive datagrams");
     }
 }
 
-async fn quic(worker: Rc<Worker>, place: quic::Place, closes: watch::Receiver<bool>) {
-    let local = place.port.local;
-    if let Err(error) = quic::serve(worker, place, closes).await {
-        tracing::error!(address = %local, %error, "HTTP/3 cannot be served");
+async fn quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Receiver<bool>) {
+    let local = setup.port.local;
+    if let Err(error) = quic::serve(worker, setup, closes).await {
+        tracing::error!(address = %local, %error, "cannot serve HTTP/3");
     }
 }
 

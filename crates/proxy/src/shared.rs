@@ -1,4 +1,4 @@
-//! What all threads of a proxy share.
+//! The state that all threads of a proxy share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
@@ -7,44 +7,44 @@ use arc_swap::ArcSwap;
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
 use tokio::sync::watch;
 
-use crate::listen::balance::Balance;
-use crate::listen::scarcity::Scarcity;
+use crate::listen::balance::WorkerBalancer;
+use crate::listen::exhaustion::FdExhaustion;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
 use crate::upstream::EndpointSets;
 
-/// What all threads of a proxy share.
+/// The state that all threads of a proxy share.
 pub(crate) struct Shared {
     pub(crate) options: ProxyOptions,
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     pub(crate) access_log: Option<BuiltinLog>,
-    /// The logs that the configuration asks for.
+    /// The access logs that listeners configure.
     pub(crate) logs: ConfiguredLogs,
     /// What came from a controller.
     pub(crate) xds: XdsMetrics,
-    pub(crate) balance: Balance,
-    pub(crate) scarcity: Scarcity,
-    /// What is known of endpoints.
+    pub(crate) balance: WorkerBalancer,
+    pub(crate) exhaustion: FdExhaustion,
+    /// The health of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
     config: ArcSwap<Config>,
-    /// Counts the configurations; connections look at it once a request.
+    /// Incremented for each configuration. Connections check it once per request.
     generation: AtomicU64,
     phase: AtomicU8,
-    /// Whether a successor receives the datagrams of clients.
+    /// Whether a new process has taken over UDP traffic.
     left: watch::Sender<bool>,
 }
 
-/// How far a proxy's life has come.
+/// The lifecycle phase of a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(crate) enum Phase {
-    /// No configuration has come yet.
+    /// No configuration has arrived yet.
     Starting,
-    /// It serves and is ready.
+    /// Serving and ready.
     Serving,
-    /// It serves, and says that it soon will not.
+    /// Still accepting, but reporting not ready.
     Leaving,
-    /// It accepts no more and ends what it has.
+    /// No longer accepting; open connections are finishing.
     Draining,
 }
 
@@ -53,12 +53,12 @@ impl Shared {
         Shared {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
-            balance: Balance::new(options.workers),
+            balance: WorkerBalancer::new(options.workers),
             options,
             access_log,
             logs,
             xds: XdsMetrics::default(),
-            scarcity: Scarcity::default(),
+            exhaustion: FdExhaustion::default(),
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),
             phase: AtomicU8::new(Phase::Starting as u8),
@@ -66,7 +66,7 @@ impl Shared {
         }
     }
 
-    /// The configuration's number; 0 before the first.
+    /// The configuration's generation; 0 before the first.
     pub(crate) fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
@@ -75,7 +75,7 @@ impl Shared {
         self.config.load_full()
     }
 
-    /// Makes a configuration that of all requests to come.
+    /// Makes a configuration current for all new requests.
     pub(crate) fn publish(&self, config: Arc<Config>) {
         self.config.store(config);
         self.generation.fetch_add(1, Ordering::Release);
@@ -95,17 +95,17 @@ impl Shared {
         self.phase.fetch_max(phase as u8, Ordering::Release);
     }
 
-    /// From now on a successor receives the datagrams of clients.
+    /// Signals that a new process has taken over UDP traffic.
     pub(crate) fn leave(&self) {
         self.left.send_replace(true);
     }
 
-    /// Tells when [`Shared::leave`] was called.
+    /// Watches for [`Shared::leave`].
     pub(crate) fn left(&self) -> watch::Receiver<bool> {
         self.left.subscribe()
     }
 
-    /// Connections of clients that are open.
+    /// The number of open client connections.
     pub(crate) fn open_connections(&self) -> u64 {
         self.metrics.iter().map(|metrics| metrics.open_connections()).sum()
     }

@@ -1,4 +1,4 @@
-//! A client's connection, in clear or over TLS.
+//! A downstream connection, plaintext or TLS.
 
 use std::io;
 use std::pin::Pin;
@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use crate::tunnel::Side;
+use crate::tunnel::TunnelStream;
 
-/// Writing to what wraps a stream, and concerns itself with reading alone.
-macro_rules! writes_pass {
+/// Implements `AsyncWrite` by delegation, for a wrapper that only changes reading.
+macro_rules! delegate_writes {
     ($wrapper:ident) => {
         impl<S: AsyncWrite + Unpin> AsyncWrite for $wrapper<S> {
             fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
@@ -40,48 +40,48 @@ macro_rules! writes_pass {
         }
     };
 }
-pub(crate) use writes_pass;
+pub(crate) use delegate_writes;
 
-/// A connection of which some bytes have been read ahead, to tell what it speaks.
+/// A stream preceded by bytes that were read ahead to detect its protocol.
 pub(crate) struct Prefixed<S> {
     prefix: Vec<u8>,
     stream: S,
 }
 
-/// A connection in clear.
-pub(crate) type Clear = Prefixed<TcpStream>;
-/// A connection over TLS.
-pub(crate) type Tls = tokio_rustls::server::TlsStream<Clear>;
+/// A plaintext connection.
+pub(crate) type Plaintext = Prefixed<TcpStream>;
+/// A TLS connection.
+pub(crate) type Tls = tokio_rustls::server::TlsStream<Plaintext>;
 
 /// A client's connection.
 pub(crate) enum Stream {
-    Clear(TcpStream),
+    Plaintext(TcpStream),
     Tls(Box<Tls>),
 }
 
 impl Stream {
-    /// Lets the connection end with a reset once this is dropped.
+    /// Makes the connection send a reset when it is dropped.
     pub(crate) fn reset(&self) {
-        // If it fails the connection is closed all the same.
+        // On failure the connection still closes.
         let _ = socket2::SockRef::from(self.socket()).set_linger(Some(Duration::ZERO));
     }
 
     fn socket(&self) -> &TcpStream {
         match self {
-            Stream::Clear(stream) => stream,
+            Stream::Plaintext(stream) => stream,
             Stream::Tls(stream) => &stream.get_ref().0.stream,
         }
     }
 
-    /// Whether the connection has broken. The kernel knows that before what came earlier has been read.
+    /// Whether the socket has an error. The kernel reports it even while earlier data is unread.
     pub(crate) fn is_broken(&self) -> bool {
         !matches!(self.socket().take_error(), Ok(None))
     }
 }
 
-impl Side for Stream {
-    fn bare(&self) -> Option<&TcpStream> {
-        matches!(self, Stream::Clear(_)).then(|| self.socket())
+impl TunnelStream for Stream {
+    fn raw_socket(&self) -> Option<&TcpStream> {
+        matches!(self, Stream::Plaintext(_)).then(|| self.socket())
     }
 }
 
@@ -107,12 +107,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
     }
 }
 
-writes_pass!(Prefixed);
+delegate_writes!(Prefixed);
 
 impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
+            Stream::Plaintext(stream) => Pin::new(stream).poll_read(cx, buf),
             Stream::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
         }
     }
@@ -121,7 +121,7 @@ impl AsyncRead for Stream {
 impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Clear(stream) => Pin::new(stream).poll_write(cx, buf),
+            Stream::Plaintext(stream) => Pin::new(stream).poll_write(cx, buf),
             Stream::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
         }
     }
@@ -132,28 +132,28 @@ impl AsyncWrite for Stream {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Clear(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Stream::Plaintext(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
         match self {
-            Stream::Clear(stream) => stream.is_write_vectored(),
+            Stream::Plaintext(stream) => stream.is_write_vectored(),
             Stream::Tls(stream) => stream.is_write_vectored(),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Clear(_) => Poll::Ready(Ok(())),
+            Stream::Plaintext(_) => Poll::Ready(Ok(())),
             Stream::Tls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Clear(stream) => Pin::new(stream).poll_shutdown(cx),
+            Stream::Plaintext(stream) => Pin::new(stream).poll_shutdown(cx),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

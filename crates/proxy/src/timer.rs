@@ -1,8 +1,8 @@
-//! Deadlines by the thousand: a coarse wheel per worker, in which moving a deadline later costs one store.
+//! A coarse timer wheel per worker, in which postponing a deadline costs one store.
 //!
-//! A connection has one [`Timer`] for its whole life. The wheel holds it under some instant that is not later than
-//! its deadline, looks at it then, and puts it further if the deadline has moved on. So a request that sets and
-//! clears its timeouts touches the wheel only when it asks for an earlier instant than the wheel would look at.
+//! A connection has one [`Timer`] for its lifetime. The wheel schedules it no later than its deadline, checks it
+//! then, and reschedules it if the deadline has moved. Setting and clearing timeouts therefore touches the wheel
+//! only when the new deadline is earlier than the scheduled check.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
-/// Ticks are this long: deadlines are met up to one tick late, never early.
+/// The wheel's resolution. Timers fire up to one tick late, never early.
 const TICK: Duration = Duration::from_millis(5);
 
-/// The wheel looks at an entry after this many ticks at the latest, a minute, so that one whose timer has gone does
-/// not stay in it until a deadline that may be far off.
+/// The maximum number of ticks until an entry is checked: one minute. Otherwise the entry of a dropped timer could
+/// stay until a distant deadline.
 const HORIZON: u64 = 12_000;
 
 /// No deadline.
@@ -26,10 +26,10 @@ const NEVER: u64 = u64::MAX;
 pub(crate) struct Wheel {
     start: Instant,
     buckets: RefCell<BTreeMap<u64, Vec<Rc<Entry>>>>,
-    /// The entries of timers that have gone, for the next ones. Buckets hold an entry for up to a minute: with one for each
-    /// stream that would be millions.
+    /// Entries of dropped timers, for reuse. Buckets keep an entry for up to a minute, so one per stream would add
+    /// up to millions.
     spare: RefCell<Vec<Rc<Entry>>>,
-    /// Told when the earliest bucket changed.
+    /// Notified when the earliest bucket changes.
     changed: Notify,
 }
 
@@ -41,8 +41,8 @@ pub(crate) struct Timer {
 
 struct Entry {
     deadline: Cell<u64>,
-    /// The earliest tick at which the wheel looks at this entry; [`NEVER`] when it does not hold it.
-    looked_at: Cell<u64>,
+    /// The tick at which the wheel next checks this entry; [`NEVER`] if it is not scheduled.
+    scheduled: Cell<u64>,
     waker: RefCell<Option<Waker>>,
 }
 
@@ -61,14 +61,14 @@ impl Wheel {
         let new = || {
             Rc::new(Entry {
                 deadline: Cell::new(NEVER),
-                looked_at: Cell::new(NEVER),
+                scheduled: Cell::new(NEVER),
                 waker: RefCell::new(None),
             })
         };
         Timer { wheel: Rc::clone(self), entry: self.spare.borrow_mut().pop().unwrap_or_else(new) }
     }
 
-    /// Ends deadlines as they come; runs as long as the worker.
+    /// Fires timers. Runs for the lifetime of the worker.
     pub(crate) async fn run(self: Rc<Wheel>) {
         loop {
             let first = self.buckets.borrow().first_key_value().map(|(tick, _)| *tick);
@@ -76,7 +76,7 @@ impl Wheel {
                 None => self.changed.notified().await,
                 Some(tick) => {
                     tokio::select! {
-                        () = tokio::time::sleep_until(self.beginning(tick).into()) => self.turn(),
+                        () = tokio::time::sleep_until(self.start_of(tick).into()) => self.fire_due(),
                         () = self.changed.notified() => {}
                     }
                 }
@@ -84,24 +84,24 @@ impl Wheel {
         }
     }
 
-    /// Wakes every task with a deadline, to look at something else that has changed.
+    /// Wakes every task that has a deadline, so that it notices a change such as draining.
     pub(crate) fn wake_all(&self) {
         for entry in self.buckets.borrow().values().flatten() {
             entry.wake();
         }
     }
 
-    /// The tick that has begun at this instant.
+    /// The tick that contains this instant.
     fn tick(&self, now: Instant) -> u64 {
         let elapsed = now.saturating_duration_since(self.start);
         u64::try_from(elapsed.as_nanos() / TICK.as_nanos()).unwrap_or(NEVER - 1)
     }
 
-    fn beginning(&self, tick: u64) -> Instant {
+    fn start_of(&self, tick: u64) -> Instant {
         self.start + Duration::from_nanos_u128(TICK.as_nanos() * u128::from(tick))
     }
 
-    fn turn(&self) {
+    fn fire_due(&self) {
         let now = self.tick(Instant::now());
         loop {
             let mut buckets = self.buckets.borrow_mut();
@@ -109,27 +109,27 @@ impl Wheel {
             let (tick, entries) = bucket.remove_entry();
             drop(buckets);
             for entry in entries {
-                self.look(&entry, tick, now);
+                self.check(&entry, tick, now);
             }
         }
     }
 
-    fn look(&self, entry: &Rc<Entry>, tick: u64, now: u64) {
-        if entry.looked_at.get() != tick {
-            return; // an earlier look took its place
+    fn check(&self, entry: &Rc<Entry>, tick: u64, now: u64) {
+        if entry.scheduled.get() != tick {
+            return; // it was rescheduled for an earlier tick
         }
-        entry.looked_at.set(NEVER);
+        entry.scheduled.set(NEVER);
         let deadline = entry.deadline.get();
         if deadline <= now {
             entry.wake();
         } else if deadline != NEVER {
-            self.hold(entry, deadline);
+            self.schedule(entry, deadline);
         }
     }
 
-    fn hold(&self, entry: &Rc<Entry>, deadline: u64) {
+    fn schedule(&self, entry: &Rc<Entry>, deadline: u64) {
         let tick = deadline.min(self.tick(Instant::now()).saturating_add(HORIZON));
-        entry.looked_at.set(tick);
+        entry.scheduled.set(tick);
         let mut buckets = self.buckets.borrow_mut();
         let earliest = buckets.first_key_value().is_none_or(|(first, _)| tick < *first);
         buckets.entry(tick).or_default().push(Rc::clone(entry));
@@ -165,12 +165,12 @@ impl Timer {
     pub(crate) fn set_at(&self, at: Instant) {
         let tick = self.wheel.tick(at).saturating_add(1); // never early
         self.entry.deadline.set(tick);
-        if tick < self.entry.looked_at.get() {
-            self.wheel.hold(&self.entry, tick);
+        if tick < self.entry.scheduled.get() {
+            self.wheel.schedule(&self.entry, tick);
         }
     }
 
-    /// Takes the deadline away.
+    /// Clears the deadline.
     pub(crate) fn clear(&self) {
         self.entry.deadline.set(NEVER);
     }
@@ -192,7 +192,7 @@ impl Timer {
     }
 }
 
-/// The wheel may hold the entry for a while: it must not hold the task, whose memory a waker keeps.
+/// The wheel may keep the entry for a while, so drop the waker, which would keep the task's memory alive.
 impl Drop for Timer {
     fn drop(&mut self) {
         self.clear();
@@ -201,7 +201,7 @@ impl Drop for Timer {
     }
 }
 
-/// The output of a future that ended in time.
+/// Runs a future until the timer expires; `None` if it does.
 pub(crate) async fn within<F: Future>(timer: &Timer, future: F) -> Option<F::Output> {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
@@ -291,15 +291,15 @@ mod tests {
         });
     }
 
-    /// After 248 days there are more ticks than 32 bits count.
+    /// After 248 days the tick count exceeds 32 bits.
     #[test]
     fn the_wheel_keeps_time_for_years() {
         let wheel = Wheel::new();
         let later = wheel.start + Duration::from_secs(1000 * 24 * 3600);
-        assert_eq!(wheel.beginning(wheel.tick(later)), later);
+        assert_eq!(wheel.start_of(wheel.tick(later)), later);
     }
 
-    /// A connection that came and went costs its memory only while it was there.
+    /// A closed connection's memory must not be kept alive by the wheel.
     #[test]
     fn an_ended_task_is_not_held_by_its_deadline() {
         struct Task;
@@ -317,18 +317,18 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_far_off_is_looked_at_within_a_minute() {
+    fn a_distant_deadline_is_checked_within_a_minute() {
         let wheel = Wheel::new();
         let timer = wheel.timer();
         timer.set(Duration::from_secs(100 * 24 * 3600));
         let ticks: Vec<u64> = wheel.buckets.borrow().keys().copied().collect();
         assert!(matches!(ticks[..], [tick] if tick <= HORIZON + 1000), "{ticks:?}");
         let entries = wheel.buckets.borrow_mut().remove(&ticks[0]).unwrap();
-        wheel.look(&entries[0], ticks[0], ticks[0]);
+        wheel.check(&entries[0], ticks[0], ticks[0]);
         assert_eq!(wheel.buckets.borrow().len(), 1, "it is there for another time");
         drop(timer);
         let (tick, entries) = wheel.buckets.borrow_mut().pop_first().unwrap();
-        wheel.look(&entries[0], tick, tick);
+        wheel.check(&entries[0], tick, tick);
         assert!(wheel.buckets.borrow().is_empty());
     }
 }

@@ -1,8 +1,8 @@
-//! TLS towards clients: the listener by server name, the certificate by what the client can verify, and sessions
-//! that resume only where they began. A guarded listener lets in whom its authorities vouch for.
+//! Downstream TLS: listener selection by SNI, certificate selection, session resumption per listener, and client
+//! certificate validation (mTLS).
 
-mod admission;
 mod certificates;
+mod client_auth;
 mod clients;
 pub(crate) mod config;
 mod forwarded;
@@ -10,7 +10,7 @@ mod handshake;
 pub(crate) mod schemes;
 mod sessions;
 
-pub(crate) use admission::Admission;
+pub(crate) use client_auth::ClientAuth;
 pub(crate) use config::TlsListener;
-pub(crate) use handshake::{Chosen, accept, choose};
+pub(crate) use handshake::{Selection, accept, choose};
 pub(crate) use sessions::TlsPort;

@@ -1,4 +1,4 @@
-//! Tunnels: what two connections say to each other is passed on as it is, until both sides have ended.
+//! Tunnels: bytes are relayed unchanged between two connections until both directions have closed.
 
 mod splice;
 
@@ -17,16 +17,16 @@ use crate::buffers::{BULK, InBuf, READ};
 use crate::timer::Timer;
 
 /// One of a tunnel's two connections.
-pub(crate) trait Side: AsyncRead + AsyncWrite + Unpin {
-    /// Its socket, if bytes go over that as they are.
-    fn bare(&self) -> Option<&TcpStream> {
+pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
+    /// The TCP socket, if bytes go over it without TLS or framing.
+    fn raw_socket(&self) -> Option<&TcpStream> {
         None
     }
 }
 
-/// Bytes that went from the client and to it.
+/// Bytes received from and sent to the client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Moved {
+pub(crate) struct BytesRelayed {
     pub(crate) received: u64,
     pub(crate) sent: u64,
 }
@@ -34,13 +34,13 @@ pub(crate) struct Moved {
 /// How a tunnel ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// Both sides said that nothing follows.
+    /// Both sides closed cleanly.
     Closed,
     /// The client's connection broke.
     ClientBroke,
     /// The endpoint's connection broke.
     EndpointBroke,
-    /// Neither side said anything for too long.
+    /// The idle timeout expired.
     Idle,
 }
 
@@ -48,7 +48,7 @@ pub(crate) enum End {
 struct Pipe<'w> {
     splicer: &'w Splicer,
     buffer: InBuf,
-    /// The source gave much when it last gave something.
+    /// The last read from the source was large.
     bulk: bool,
     /// The source has ended.
     ended: bool,
@@ -57,7 +57,7 @@ struct Pipe<'w> {
 }
 
 /// Which end of a pipe broke.
-enum Broken {
+enum BrokenEnd {
     Source,
     Sink,
 }
@@ -67,11 +67,18 @@ impl Pipe<'_> {
         Pipe { splicer, buffer, bulk: false, ended: false, shut: false, moved: 0 }
     }
 
-    /// Whether something was taken from the source without being read.
-    fn splice(&mut self, cx: &mut Context<'_>, from: &impl Side, to: &impl Side) -> Result<bool, Broken> {
-        let (true, Some(from), Some(to)) = (self.bulk, from.bare(), to.bare()) else { return Ok(false) };
+    /// Relays with `splice` if possible, and returns whether any bytes were moved.
+    fn splice(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &impl TunnelStream,
+        to: &impl TunnelStream,
+    ) -> Result<bool, BrokenEnd> {
+        let (true, Some(from), Some(to)) = (self.bulk, from.raw_socket(), to.raw_socket()) else {
+            return Ok(false);
+        };
         if from.poll_read_ready(cx).is_pending() {
-            return Ok(false); // also when other tasks are to have their turn
+            return Ok(false); // also when the task has to yield
         }
         let taken = self.splicer.pass(from, to, &mut self.buffer)?;
         self.moved += (taken - self.buffer.filled().len()) as u64;
@@ -79,18 +86,18 @@ impl Pipe<'_> {
         Ok(taken > 0)
     }
 
-    /// Ready once the source has ended and the sink was told. Each side ends by itself: half of a tunnel may go on.
+    /// Ready once the source has closed and the sink was shut down. The other direction may continue.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
-        from: &mut impl Side,
-        to: &mut impl Side,
-    ) -> Poll<Result<(), Broken>> {
-        let sink = |result: io::Result<usize>| result.map_err(|_| Broken::Sink);
+        from: &mut impl TunnelStream,
+        to: &mut impl TunnelStream,
+    ) -> Poll<Result<(), BrokenEnd>> {
+        let sink = |result: io::Result<usize>| result.map_err(|_| BrokenEnd::Sink);
         while !self.shut {
             while !self.buffer.is_empty() {
                 match sink(ready!(Pin::new(&mut *to).poll_write(cx, self.buffer.filled())))? {
-                    0 => return Poll::Ready(Err(Broken::Sink)),
+                    0 => return Poll::Ready(Err(BrokenEnd::Sink)),
                     written => {
                         self.moved += written as u64;
                         self.buffer.consume(written);
@@ -98,7 +105,7 @@ impl Pipe<'_> {
                 }
             }
             if self.ended {
-                ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| Broken::Sink)?;
+                ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
                 self.shut = true;
                 break;
             }
@@ -110,12 +117,12 @@ impl Pipe<'_> {
             }
             match self.buffer.poll_fill(cx, from, BULK) {
                 Poll::Ready(Ok(0)) => self.ended = true,
-                // Over TLS, the connection's end without a word of it: many clients end so.
+                // A TLS connection closed without `close_notify`, as many clients do.
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => self.ended = true,
-                Poll::Ready(Err(_)) => return Poll::Ready(Err(Broken::Source)),
+                Poll::Ready(Err(_)) => return Poll::Ready(Err(BrokenEnd::Source)),
                 Poll::Ready(Ok(read)) => self.bulk = read >= READ,
                 Poll::Pending => {
-                    ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| Broken::Sink)?;
+                    ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                     return Poll::Pending;
                 }
             }
@@ -124,13 +131,13 @@ impl Pipe<'_> {
     }
 }
 
-/// Serves an upgraded exchange to its end, and counts it; gives the bytes that came from the client and went to it.
+/// Relays an upgraded connection until it closes, and counts it. Returns the bytes from and to the client.
 pub(crate) async fn upgraded(
     splicer: &Splicer,
     metrics: &WorkerMetrics,
-    client: &mut impl Side,
+    client: &mut impl TunnelStream,
     from_client: InBuf,
-    endpoint: &mut impl Side,
+    endpoint: &mut impl TunnelStream,
     from_endpoint: InBuf,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
@@ -140,26 +147,29 @@ pub(crate) async fn upgraded(
     (moved.received, moved.sent)
 }
 
-/// Passes bytes both ways to the end. With `idle`, silence of both sides for that long ends it; without, a tunnel is
-/// silent for as long as its users like.
+/// Relays in both directions until both close. `idle` is an optional timeout for inactivity in both directions.
 pub(crate) async fn run(
     splicer: &Splicer,
-    client: &mut impl Side,
+    client: &mut impl TunnelStream,
     from_client: InBuf,
-    endpoint: &mut impl Side,
+    endpoint: &mut impl TunnelStream,
     from_endpoint: InBuf,
     idle: Option<(&Timer, Duration)>,
-) -> (Moved, End) {
+) -> (BytesRelayed, End) {
     let (mut up, mut down) = (Pipe::new(splicer, from_client), Pipe::new(splicer, from_endpoint));
     let mut seen = None;
     let end = poll_fn(|cx| {
         let upward = up.poll(cx, client, endpoint);
         let downward = down.poll(cx, endpoint, client);
-        // An error in one direction ends both: a broken connection cannot be half of anything.
+        // An error in one direction closes both; a broken connection cannot be half-closed.
         let ended = match (upward, downward) {
             (Poll::Ready(Ok(())), Poll::Ready(Ok(()))) => End::Closed,
-            (Poll::Ready(Err(Broken::Source)), _) | (_, Poll::Ready(Err(Broken::Sink))) => End::ClientBroke,
-            (Poll::Ready(Err(Broken::Sink)), _) | (_, Poll::Ready(Err(Broken::Source))) => End::EndpointBroke,
+            (Poll::Ready(Err(BrokenEnd::Source)), _) | (_, Poll::Ready(Err(BrokenEnd::Sink))) => {
+                End::ClientBroke
+            }
+            (Poll::Ready(Err(BrokenEnd::Sink)), _) | (_, Poll::Ready(Err(BrokenEnd::Source))) => {
+                End::EndpointBroke
+            }
             _ => {
                 let Some((timer, after)) = idle else { return Poll::Pending };
                 let moved = Some((up.moved, down.moved, up.ended, down.ended));
@@ -173,5 +183,5 @@ pub(crate) async fn run(
         Poll::Ready(ended)
     })
     .await;
-    (Moved { received: up.moved, sent: down.moved }, end)
+    (BytesRelayed { received: up.moved, sent: down.moved }, end)
 }

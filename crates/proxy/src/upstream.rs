@@ -1,4 +1,4 @@
-//! Backends: which endpoint a request goes to, and over which connection.
+//! Backends: load balancing, outlier detection and connection pools.
 
 mod cluster;
 mod connect;
@@ -15,12 +15,12 @@ mod socket;
 mod tls;
 
 pub(crate) use cluster::{Cluster, ClusterTargets, Target, Targets};
-pub(crate) use connect::Forbidden;
+pub(crate) use connect::AddressPolicy;
 pub(crate) use connection::{Upstream, UpstreamStream};
 pub(crate) use hash::BalancerInput;
-pub(crate) use health::{EndpointSet, EndpointSets, Seen};
-pub(crate) use http2::{Place, UpstreamTunnel, failed};
-pub(crate) use picker::Taken;
+pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
+pub(crate) use http2::{StreamSlot, UpstreamTunnel, failed};
+pub(crate) use picker::EndpointPicker;
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
-pub(crate) use pool::{Connected, LocalTarget, Pools, Wish};
+pub(crate) use pool::{Connected, LocalTarget, Pools, ProtocolRequirement};
 pub(crate) use tls::{GatewayTls, TlsClient};

@@ -9,18 +9,18 @@ use portcullis_model::BindAddress;
 use portcullis_telemetry::{ExportQueue, WorkerMetrics};
 use tokio::sync::Notify;
 
-use crate::budget::{Budget, Places};
+use crate::budget::{Budget, ConcurrencyLimit};
 use crate::buffers::Buffers;
 use crate::scratch::Scratches;
 use crate::shared::{Phase, Shared};
 use crate::tables::ExportChannel;
 use crate::timer::{Timer, Wheel};
-use crate::tls::Admission;
+use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
-use crate::upstream::{Forbidden, Pools};
+use crate::upstream::{AddressPolicy, Pools};
 use crate::view::{Version, View};
 
-/// What a worker's tasks share.
+/// The state that a worker's tasks share.
 pub(crate) struct Worker {
     pub(crate) index: usize,
     pub(crate) shared: Arc<Shared>,
@@ -29,20 +29,20 @@ pub(crate) struct Worker {
     pub(crate) scratches: Scratches,
     pub(crate) splicer: Splicer,
     pub(crate) pools: Pools,
-    /// For copies of bodies.
+    /// The memory budget for bodies buffered for retries and mirrors.
     pub(crate) copies: Rc<Budget>,
-    /// Copies of requests on their way.
-    pub(crate) mirrored: Rc<Places>,
-    /// Telemetry on its way to collectors.
+    /// Limits concurrent mirrored requests.
+    pub(crate) mirrored: Rc<ConcurrencyLimit>,
+    /// Telemetry that waits for export.
     pub(crate) exports: ExportQueue<ExportChannel>,
-    /// Told of every new configuration.
+    /// Notified of every new configuration.
     pub(crate) refreshed: Notify,
     view: View,
     pub(crate) wheel: Rc<Wheel>,
     random: Cell<u64>,
 }
 
-/// A client's connection, counted while it is open.
+/// Counts a client connection as open until it is dropped.
 pub(crate) struct OpenConnection(Arc<WorkerMetrics>);
 
 impl Drop for OpenConnection {
@@ -54,7 +54,7 @@ impl Drop for OpenConnection {
 impl Worker {
     pub(crate) fn new(index: usize, shared: Arc<Shared>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
-        let forbidden = Forbidden { admin: shared.options.admin, scope: shared.options.upstreams.clone() };
+        let policy = AddressPolicy { admin: shared.options.admin, scope: shared.options.upstreams.clone() };
         let buffers = Rc::default();
         let copies = Budget::new(shared.options.limits.copied_bytes.0);
         Worker {
@@ -62,9 +62,9 @@ impl Worker {
             metrics,
             scratches: Scratches::new(&buffers, &copies, &shared.options.limits),
             buffers,
-            mirrored: Places::new(shared.options.limits.mirror_requests),
+            mirrored: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
             copies,
-            pools: Pools::new(&shared.options.limits, forbidden, &shared.options.clock),
+            pools: Pools::new(&shared.options.limits, policy, &shared.options.clock),
             splicer: Splicer::default(),
             exports: ExportQueue::default(),
             refreshed: Notify::new(),
@@ -85,8 +85,8 @@ impl Worker {
     }
 
     /// Completes when a connection must be closed: `revoked-client-time` after a configuration arrived that would
-    /// reject its client certificate. Until then [`Admission::is_leaving`] lets it close gracefully.
-    pub(crate) async fn client_revoked(&self, client: &Admission, address: &BindAddress) {
+    /// reject its client certificate. Until then [`ClientAuth::is_revoked`] lets it close gracefully.
+    pub(crate) async fn client_revoked(&self, client: &ClientAuth, address: &BindAddress) {
         loop {
             let mut changed = pin!(self.refreshed.notified());
             changed.as_mut().enable();
@@ -108,7 +108,7 @@ impl Worker {
         OpenConnection(Arc::clone(&self.metrics))
     }
 
-    /// The next number of a sequence that tells requests apart; it guards nothing (splitmix64).
+    /// A pseudo-random number (SplitMix64). Not for cryptographic use.
     pub(crate) fn random(&self) -> u64 {
         let state = self.random.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
         self.random.set(state);
@@ -117,7 +117,7 @@ impl Worker {
         mixed ^ (mixed >> 31)
     }
 
-    /// What makes the key of a WebSocket differ from others (RFC 6455 §4.1); it guards nothing either.
+    /// A nonce for `Sec-WebSocket-Key` (RFC 6455 §4.1). Not for cryptographic use.
     pub(crate) fn nonce(&self) -> [u8; 16] {
         (u128::from(self.random()) << 64 | u128::from(self.random())).to_ne_bytes()
     }

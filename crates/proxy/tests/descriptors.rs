@@ -91,7 +91,7 @@ fn accepting_pauses_without_descriptors_and_then_resumes() {
     std::thread::sleep(Duration::from_millis(500)); // checks that the proxy stays idle
     let busy = Duration::from_millis(10 * (ticks(&stat) - before));
     assert!(busy < since.elapsed() / 4, "spins: {busy:?}");
-    let logged = || (log.lines_with("accepting pauses"), log.lines_with("accepting goes on"));
+    let logged = || (log.lines_with("accepting is paused"), log.lines_with("accepting has resumed"));
     assert_eq!(logged(), (1, 0), "one line for all pauses");
     holder.close();
     let mut client = loop {

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-/// An identifier in the form of a random UUID (RFC 9562 §5.4): what other software expects in `x-request-id`.
+/// A request ID formatted as a random UUID (RFC 9562 §5.4), which other software expects in `x-request-id`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestId([u8; 36]);
 
 impl RequestId {
-    /// The identifier made of 128 bits.
+    /// Formats 128 random bits.
     #[inline]
     #[must_use]
     pub fn new(high: u64, low: u64) -> RequestId {

@@ -1,4 +1,4 @@
-//! [`LogWriter`]: a queue of log lines, bounded in bytes, and the thread that writes them. Whoever logs never waits.
+//! [`LogWriter`]: a bounded queue of log lines and the thread that writes them. Logging never blocks.
 
 mod destination;
 mod losses;
@@ -19,7 +19,7 @@ use self::losses::Losses;
 /// What a queued line costs beside its bytes: its slot in the channel and the allocator's rounding.
 const LINE_OVERHEAD: usize = 64;
 
-/// Lines of the process's own log that were lost. There is one such log, whatever number of proxies the process has.
+/// Lost lines of the process log. There is one such log, however many proxies the process runs.
 static PROCESS_LOG_LOST: LazyLock<Arc<AtomicU64>> = LazyLock::new(Arc::default);
 
 /// Writes log lines on a thread of its own. Lines that find the queue full, or cannot be written, are dropped, counted
@@ -36,7 +36,7 @@ struct Shared {
     losses: Losses,
     /// The cost of the lines that are queued or being written, in bytes.
     queued: AtomicUsize,
-    /// The writer was dropped: the thread waits no longer for an output that has stalled.
+    /// The writer was dropped, so the thread stops waiting for a stalled output.
     closed: AtomicBool,
 }
 
@@ -47,16 +47,15 @@ enum Message {
 }
 
 impl LogWriter {
-    /// The most bytes that wait in the queue of the process's own log: some ten thousand lines.
+    /// The queue size of the process log, in bytes: roughly ten thousand lines.
     pub const PROCESS_LOG_BYTES: usize = 4 << 20;
 
-    /// How long a process that ends waits for its queued lines to be written.
+    /// How long an exiting process waits for its queued lines to be written.
     pub const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
     /// A writer for the process's own log. Its losses are `portcullis_log_lost_total`.
     ///
-    /// # Errors
-    /// When the system gives no thread.
+    /// If the thread cannot be started.
     pub fn process_log(destination: Destination) -> io::Result<LogWriter> {
         let losses = Losses::of_process_log(&destination, &PROCESS_LOG_LOST);
         LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES)
@@ -65,8 +64,7 @@ impl LogWriter {
     /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is opened by
     /// `reopen`, or else for the first line.
     ///
-    /// # Errors
-    /// When the system gives no thread.
+    /// If the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
         let destination = Destination::of(path);
         let losses = Losses::of_access_log(&destination, lost);
@@ -84,7 +82,7 @@ impl LogWriter {
         Ok(LogWriter { shared, queue, capacity })
     }
 
-    /// Queues a line, which ends in a line break. An empty queue takes a line of any length.
+    /// Queues a line, which must end in a line break. An empty queue accepts a line of any length.
     pub fn write(&self, line: Vec<u8>) {
         let cost = cost(&line);
         let before = self.shared.queued.fetch_add(cost, Ordering::Relaxed);
@@ -103,8 +101,8 @@ impl LogWriter {
         }
     }
 
-    /// Opens the file anew, for it may have been rotated; false if lines go to a standard stream. On an error the file that
-    /// is open stays in use.
+    /// Reopens the file after rotation. Returns false for a standard stream. On error the previous file stays in
+    /// use.
     pub(crate) fn reopen(&self) -> io::Result<bool> {
         self.shared.output.reopen()
     }

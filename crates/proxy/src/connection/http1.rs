@@ -77,7 +77,7 @@ async fn exchange(
     let Connection { worker, client, address, timer } = connection;
     let config = worker.config();
     let served = config.port(address);
-    if served.is_none() || client.is_leaving() {
+    if served.is_none() || client.is_revoked() {
         http1.close(); // the port is gone or the client is no longer admitted
     }
     let ctx = ConnectionContext { worker, timer, client, served };
@@ -92,7 +92,7 @@ fn log(connection: &Connection, record: &Record) {
 async fn reject(connection: &Connection, http1: &mut Http1, rejection: head::Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (rejection.status, rejection.reason);
-    record.unread(connection.worker.config().port(&connection.address));
+    record.unparsed(connection.worker.config().port(&connection.address));
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();

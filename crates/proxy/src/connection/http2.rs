@@ -26,7 +26,7 @@ use super::resets::ResetCounter;
 use super::{Connection, PREFACE, linger};
 use crate::buffers::InBuf;
 use crate::exchange::{Client, ConnectionContext, Ended, run};
-use crate::http2::Pulse;
+use crate::http2::Keepalive;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
@@ -54,7 +54,7 @@ struct Driver {
     stats: Rc<FrameStats>,
     shared: Rc<Shared>,
     timer: Timer,
-    pulse: Option<Pulse>,
+    keepalive: Option<Keepalive>,
     /// A graceful GOAWAY was sent.
     draining: bool,
     /// A GOAWAY with an error was sent.
@@ -103,7 +103,7 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
     let opened = within(&timer, handshake).await.ok_or(Reason::ClientTimeout);
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
-    let pulse = Pulse::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.another());
+    let keepalive = Keepalive::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.another());
     let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
     let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
@@ -112,7 +112,7 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
         stats,
         shared,
         timer,
-        pulse,
+        keepalive,
         draining: false,
         ending: false,
         closed_gracefully: false,
@@ -144,7 +144,7 @@ fn builder(limits: &Limits) -> Builder {
 impl Driver {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let worker = &self.shared.worker;
-        if worker.draining() || self.shared.client.is_leaving() {
+        if worker.draining() || self.shared.client.is_revoked() {
             self.start_draining();
         }
         loop {
@@ -175,7 +175,7 @@ impl Driver {
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (streams, stats) = (&self.shared.streams, &self.stats);
         let silent = || (streams.get() > 0).then(|| stats.last_read().elapsed());
-        self.pulse.as_mut().map_or(Poll::Pending, |pulse| pulse.poll(cx, silent))
+        self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent))
     }
 
     /// Ends a connection that floods control frames or resets.
@@ -273,7 +273,7 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
     let mut http2 = Http2::new(respond, body, &scratch.request);
     if let Err(rejection) = read {
         (record.status, record.reason) = (rejection.status, rejection.reason);
-        record.unread(worker.config().port(&shared.address));
+        record.unparsed(worker.config().port(&shared.address));
         http2.reject(rejection.status);
         record.count(&worker.metrics);
     } else {

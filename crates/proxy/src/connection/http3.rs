@@ -39,7 +39,7 @@ use crate::exchange::Client;
 use crate::quic::Handshake;
 use crate::reason::Reason;
 use crate::timer::{Timer, within};
-use crate::tls::Admission;
+use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
 /// What the streams of a connection share.
@@ -103,9 +103,9 @@ pub(crate) async fn serve(
     };
     drop(handshake);
     match established {
-        Ok((quic, chosen, admission)) => {
+        Ok((quic, chosen, client_auth)) => {
             worker.metrics.tls_handshakes.add(1);
-            run(worker, address, timer, (quic, chosen, admission)).await;
+            run(worker, address, timer, (quic, chosen, client_auth)).await;
         }
         Err(reason) => {
             let _ = reason.inspect(|reason| worker.metrics.refused(*reason));
@@ -117,7 +117,7 @@ async fn run(
     worker: &Rc<Worker>,
     address: BindAddress,
     timer: Timer,
-    (quic, chosen, admission): Established,
+    (quic, chosen, client_auth): Established,
 ) {
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
@@ -134,7 +134,7 @@ async fn run(
     let mut client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
     client.scheme = Scheme::Https;
     client.tls_listener = Some(chosen.listener);
-    client.admission = admission.clone();
+    client.client_auth = client_auth.clone();
     let shared = Rc::new(Shared {
         worker: Rc::clone(worker),
         quic,
@@ -152,7 +152,7 @@ async fn run(
     drop(chosen.tls); // a connection must not keep an old configuration alive
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll
-        () = revoked(admission.as_deref(), worker, &address) => {}
+        () = revoked(client_auth.as_deref(), worker, &address) => {}
         () = driver.serve() => {}
     }
     shared.quic.close(Code::NoError.into(), b"");
@@ -160,9 +160,9 @@ async fn run(
     tokio::task::yield_now().await;
 }
 
-async fn revoked(admission: Option<&Admission>, worker: &Worker, address: &BindAddress) {
-    match admission {
-        Some(admission) => worker.client_revoked(admission, address).await,
+async fn revoked(client_auth: Option<&ClientAuth>, worker: &Worker, address: &BindAddress) {
+    match client_auth {
+        Some(client_auth) => worker.client_revoked(client_auth, address).await,
         None => pending().await,
     }
 }

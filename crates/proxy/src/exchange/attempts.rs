@@ -14,7 +14,7 @@ use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::RoutePolicy;
-use crate::upstream::{BalancerInput, Cluster, LocalTarget, Taken, Wish};
+use crate::upstream::{BalancerInput, Cluster, EndpointPicker, LocalTarget, ProtocolRequirement};
 
 /// How often to check for a disconnect while nothing is read from the client.
 pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
@@ -23,11 +23,11 @@ pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
 pub(super) struct Attempts<'r> {
     pub(super) rule: &'r RoutePolicy,
     pub(super) cluster: &'r Cluster,
-    pub(super) taken: Taken,
+    pub(super) picker: EndpointPicker,
     /// The deadline for all attempts together.
     deadline: Option<Instant>,
     idempotent: bool,
-    pub(super) wish: Wish,
+    pub(super) requirement: ProtocolRequirement,
     /// The number of retries so far.
     retries: u32,
     /// Whether to bypass the connection pool.
@@ -51,19 +51,19 @@ impl<'r> Attempts<'r> {
         started: Instant,
     ) -> Result<Attempts<'r>, ProxyError> {
         let input = BalancerInput { source: &ctx.client.address, headers: Some(&scratch.request.fields) };
-        let taken = ctx.worker.pools.take(cluster, input);
-        let mut taken =
-            taken.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))?;
+        let picker = ctx.worker.pools.take(cluster, input);
+        let mut picker = picker
+            .inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))?;
         if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
-            taken.prefer(target);
+            picker.prefer(target);
         }
         Ok(Attempts {
             rule,
             cluster,
-            taken,
+            picker,
             deadline: rule.request_timeout.map(|timeout| started + timeout),
             idempotent: scratch.request.method().is_idempotent(),
-            wish: wish(&scratch.request),
+            requirement: requirement(&scratch.request),
             retries: 0,
             fresh: false,
         })
@@ -72,7 +72,7 @@ impl<'r> Attempts<'r> {
     /// Where the next attempt goes.
     pub(super) fn target(&mut self) -> Result<Rc<LocalTarget>, ProxyError> {
         let none = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
-        self.taken.endpoint().cloned().ok_or(none)
+        self.picker.endpoint().cloned().ok_or(none)
     }
 
     /// The deadlines of an attempt that starts now.
@@ -92,14 +92,14 @@ impl<'r> Attempts<'r> {
         }
         if self.reconnects(error, outgoing) && !std::mem::replace(&mut self.fresh, true) {
             if error.replay == Replay::Unprocessed {
-                self.taken.next(false); // another endpoint may accept what this one refused
+                self.picker.next(false); // another endpoint may accept what this one refused
             }
             return Some(Next::Reconnect);
         }
         let retried = match self.rule.retry {
             Some(_) => self.policy().is_some() && self.may_be_retried(error),
             // Without a policy, a failed connect is retried once on another endpoint.
-            None => self.retries == 0 && self.taken.endpoints() > 1 && error.stage == Stage::Connect,
+            None => self.retries == 0 && self.picker.endpoints() > 1 && error.stage == Stage::Connect,
         };
         retried.then(|| self.next_retry(error.stage == Stage::Connect))
     }
@@ -125,7 +125,7 @@ impl<'r> Attempts<'r> {
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.
     pub(super) fn next_retry(&mut self, unreachable: bool) -> Next {
         self.retries += 1;
-        self.taken.next(unreachable);
+        self.picker.next(unreachable);
         Next::Retry
     }
 
@@ -150,17 +150,17 @@ impl<'r> Attempts<'r> {
         if self.passed() {
             return Err(ProxyError::upstream(Stage::Connect, Replay::Never, Reason::RequestTimeout));
         }
-        ctx.worker.pools.refresh(self.cluster, &mut self.taken);
+        ctx.worker.pools.refresh(self.cluster, &mut self.picker);
         Ok(())
     }
 }
 
 /// What a request requires of its upstream connection.
-fn wish(request: &RequestHead) -> Wish {
+fn requirement(request: &RequestHead) -> ProtocolRequirement {
     match request.upgrade() {
-        None => Wish::Any,
-        Some(_) if websocket::wants(request).is_some() => Wish::WebSocket,
-        Some(_) => Wish::Upgrade,
+        None => ProtocolRequirement::Any,
+        Some(_) if websocket::wants(request).is_some() => ProtocolRequirement::WebSocket,
+        Some(_) => ProtocolRequirement::Upgrade,
     }
 }
 

@@ -24,7 +24,9 @@ use crate::scratch::Scratch;
 use crate::tables::rule::RoutePolicy;
 use crate::tables::rule::{Backend, CompiledTarget};
 use crate::telemetry::Record;
-use crate::upstream::{Cluster, Connected, LocalTarget, Upstream, Wish, authenticates_connection};
+use crate::upstream::{
+    Cluster, Connected, LocalTarget, ProtocolRequirement, Upstream, authenticates_connection,
+};
 
 /// Sends a request to a backend and relays its response.
 pub(super) async fn forward<D: Downstream>(
@@ -50,8 +52,8 @@ pub(super) async fn forward<D: Downstream>(
     if !scratch.outgoing.is_buffered() {
         scratch.outgoing.start(&scratch.request)?;
     }
-    if let Some(seen) = &mut record.seen {
-        seen.cluster = Some(Arc::clone(cluster));
+    if let Some(log_context) = &mut record.log_context {
+        log_context.cluster = Some(Arc::clone(cluster));
     }
     let mut attempts = Attempts::new(ctx, scratch, (rule, cluster), record.started)?;
     loop {
@@ -109,7 +111,7 @@ async fn attempt<D: Downstream>(
         trace.attempt_begins(ctx.worker.random(), &target, &mut scratch.request);
     }
     let deadlines = attempts.deadlines();
-    let reused = if attempts.fresh { None } else { reuse(ctx, &target, attempts.wish) };
+    let reused = if attempts.fresh { None } else { reuse(ctx, &target, attempts.requirement) };
     let connected = match reused {
         Some(pooled) => {
             ctx.worker.metrics.upstream_reuses.add(1);
@@ -131,10 +133,14 @@ async fn attempt<D: Downstream>(
 }
 
 /// An open connection: the client's pinned one, or else one from the pool.
-fn reuse(ctx: &ConnectionContext<'_>, target: &LocalTarget, wish: Wish) -> Option<Connected> {
+fn reuse(
+    ctx: &ConnectionContext<'_>,
+    target: &LocalTarget,
+    requirement: ProtocolRequirement,
+) -> Option<Connected> {
     match ctx.client.pinned.take(target.target.id) {
         Some(pinned) => Some(Connected::Http1(pinned)),
-        None => ctx.worker.pools.reuse(target, wish),
+        None => ctx.worker.pools.reuse(target, requirement),
     }
 }
 
@@ -251,11 +257,11 @@ async fn connect<D: Downstream>(
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<Connected, ProxyError> {
-    let (wish, limit) = (attempts.wish, attempts.taken.connect_timeout());
+    let (requirement, limit) = (attempts.requirement, attempts.picker.connect_timeout());
     let left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = left.map_or(limit, |left| left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, wish, ctx.timer, timeout));
+    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, ctx.timer, timeout));
     let connected = poll_fn(|cx| match down.poll_disconnected(cx) {
         Poll::Ready(gone) => Poll::Ready(Err(gone)),
         Poll::Pending => connecting.as_mut().poll(cx),

@@ -10,7 +10,7 @@ use portcullis_routing::Scheme;
 
 use super::ConnectionContext;
 use crate::telemetry::{Record, RequestId};
-use crate::tls::Admission;
+use crate::tls::ClientAuth;
 use crate::upstream::PinnedConnections;
 
 /// The client of a connection.
@@ -26,7 +26,7 @@ pub(crate) struct Client {
     /// That SNI, if it is logged.
     pub(crate) server_name: Option<Arc<str>>,
     /// The result of client certificate validation, if that listener has any.
-    pub(crate) admission: Option<Rc<Admission>>,
+    pub(crate) client_auth: Option<Rc<ClientAuth>>,
     /// The backend connections that are pinned to it.
     pub(crate) pinned: PinnedConnections,
 }
@@ -41,7 +41,7 @@ impl Client {
             scheme: Scheme::Http,
             tls_listener: None,
             server_name: None,
-            admission: None,
+            client_auth: None,
             pinned: PinnedConnections::default(),
         }
     }
@@ -57,15 +57,15 @@ impl Client {
             scheme: self.scheme,
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),
-            admission: self.admission.clone(),
+            client_auth: self.client_auth.clone(),
             pinned: self.pinned.share(),
             ..Client::new(address, trusted)
         }
     }
 
     /// Whether the client would no longer be admitted, so that its connection must be drained.
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.admission.as_ref().is_some_and(|admission| admission.is_leaving())
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
     }
 
     fn proto(&self) -> &'static [u8] {
@@ -112,7 +112,7 @@ pub(super) fn set_forwarding_headers(
         }
         replace(head, Known::XForwardedFor, client.ip.as_bytes());
     }
-    if let Some(certificate) = client.admission.as_ref().and_then(|admission| admission.forwarded()) {
+    if let Some(certificate) = client.client_auth.as_ref().and_then(|client_auth| client_auth.forwarded()) {
         append(head, Known::XForwardedClientCert, certificate);
     }
     if !(client.trusted && head.fields.has(Known::XForwardedProto)) {

@@ -49,10 +49,10 @@ pub(super) fn poll_send_head<D: Downstream>(
         head.fields.push(b"date", http_date().as_bytes());
     }
     if let Some(name) = ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.explain) {
-        head.fields.set(name.as_str().as_bytes(), record.explanation().as_bytes());
+        head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
     }
     advertise_http3(head, ctx);
-    record.answered(head);
+    record.set_response(head);
     Poll::Ready(down.begin(head, options.framing, options.request_ended))
 }
 

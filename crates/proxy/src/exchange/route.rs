@@ -161,7 +161,7 @@ fn listener<'s>(
             let misdirected = ProxyError::configuration(Reason::Misdirected);
             let found = served.table.listener_on_connection(connection, host).map_err(|_| misdirected)?;
             if found.is_some_and(|found| requires_certificate(found.listener()))
-                && ctx.client.admission.is_none()
+                && ctx.client.client_auth.is_none()
             {
                 return Err(misdirected); // the connection predates the requirement
             }

@@ -1,51 +1,50 @@
-//! The server name of a TLS connection, read from its first bytes without taking them: a ClientHello in one record or
-//! in many, whatever it offers (RFC 8446 §4.1.2, §5.1; RFC 6066 §3). With an encrypted ClientHello it is the outer name.
+//! Extracts the SNI name from a ClientHello without consuming it. The message may span several records (RFC 8446
+//! §4.1.2, §5.1; RFC 6066 §3). With Encrypted ClientHello this is the outer name.
 
 use std::net::IpAddr;
 
 /// A record that carries handshake messages.
 const HANDSHAKE: u8 = 22;
-/// The message with which a client begins.
+/// The handshake type of a ClientHello.
 const CLIENT_HELLO: u8 = 1;
-/// The extension that names the server, and the only kind of name in it.
+/// The SNI extension, and its only name type.
 const SERVER_NAME: u16 = 0;
 const HOST_NAME: u8 = 0;
-/// A record's head, and a handshake message's, in bytes.
+/// The header sizes of a record and of a handshake message, in bytes.
 const RECORD_HEAD: usize = 5;
 const MESSAGE_HEAD: usize = 4;
-/// Content of a record, at most (RFC 8446 §5.1).
+/// The maximum payload of a record, in bytes (RFC 8446 §5.1).
 const RECORD: usize = 1 << 14;
 
-/// Reads a ClientHello as it comes.
+/// An incremental ClientHello parser.
 ///
-/// It looks for the server name alone: whether the rest can be agreed on is for who ends the connection.
+/// It extracts only the server name. Validating the rest is left to whoever terminates TLS.
 #[derive(Debug, Default)]
 pub struct ClientHelloReader {
     /// How much of the input was read.
     read: usize,
-    /// The handshake message as far as it has come, without the records around it.
+    /// The handshake message so far, without record headers.
     message: Vec<u8>,
 }
 
-/// What the bytes so far are.
+/// The result of parsing the bytes so far.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ClientHello {
-    /// A ClientHello, with the server name in canonical form. An address is no name.
+    /// A complete ClientHello, with its canonical server name. An IP address does not count as a name.
     Whole(Option<String>),
-    /// The beginning of one.
+    /// More bytes are needed.
     Part,
 }
 
-/// What comes is no ClientHello.
+/// The input is not a valid ClientHello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no ClientHello")]
 pub struct NoClientHello;
 
 impl ClientHelloReader {
-    /// Reads on, where `input` is all that has come, what was there before included.
+    /// Continues parsing. `input` is everything received so far, including the bytes of earlier calls.
     ///
-    /// # Errors
-    /// As soon as it is known that what comes is no ClientHello, or a malformed one.
+    /// As soon as the input is known not to be a valid ClientHello.
     pub fn read(&mut self, input: &[u8]) -> Result<ClientHello, NoClientHello> {
         while let Some(rest @ [kind, ..]) = input.get(self.read..) {
             if *kind != HANDSHAKE {
@@ -67,7 +66,7 @@ impl ClientHelloReader {
         Ok(ClientHello::Part)
     }
 
-    /// The whole message, once it is there.
+    /// The message body, once it is complete.
     fn body(&self) -> Result<Option<&[u8]>, NoClientHello> {
         let Some((head, rest)) = self.message.split_at_checked(MESSAGE_HEAD) else { return Ok(None) };
         match *head {
@@ -77,7 +76,7 @@ impl ClientHelloReader {
     }
 }
 
-/// What is left of a message.
+/// A cursor over the rest of a message.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -95,7 +94,7 @@ impl<'a> Fields<'a> {
         Some(u16::from_be_bytes(self.take(2)?.try_into().ok()?))
     }
 
-    /// A field with its length before it, in one byte or in two.
+    /// A field with a one-byte length prefix; `long` reads one with two bytes.
     fn short(&mut self) -> Option<&'a [u8]> {
         let length = self.byte()?;
         self.take(length.into())
@@ -107,7 +106,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The name that a ClientHello has; nothing if it is malformed.
+/// The server name of a ClientHello. The outer `None` means that it is malformed.
 fn server_name(body: &[u8]) -> Option<Option<String>> {
     let mut hello = Fields(body);
     hello.take(2 + 32)?; // version and random
@@ -128,7 +127,7 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
     Some(name)
 }
 
-/// The host among the names of the extension, in canonical form.
+/// The canonical host name in an SNI extension.
 fn host_name(content: &[u8]) -> Option<Option<String>> {
     let mut names = Fields(Fields(content).long()?);
     while !names.0.is_empty() {
@@ -202,12 +201,12 @@ mod tests {
     }
 
     #[test]
-    fn what_follows_a_hello_is_none_of_its_business() {
+    fn data_after_the_hello_is_ignored() {
         let input = [records(&message(&[named(b"a.test")]), 4000), vec![23, 3, 3, 0, 1, 0]].concat();
         assert_eq!(read(&input), whole(Some("a.test")));
     }
 
-    /// RFC 6066 §3: addresses are no names.
+    /// RFC 6066 §3: IP addresses are not server names.
     #[test]
     fn a_hello_may_name_no_server() {
         for extensions in
@@ -220,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_hello_is_known_at_once() {
+    fn invalid_input_is_rejected_immediately() {
         for input in [
             &b"GET / HTTP/1.1\r\n"[..],
             &[22, 2, 0, 0, 5],

@@ -1,8 +1,8 @@
-//! A connection that is passed on as it is.
+//! Relaying of TCP connections.
 
 use std::sync::Arc;
 
-use super::{L4Listener, choice};
+use super::{L4Listener, select};
 use crate::buffers::InBuf;
 use crate::connection::Connection;
 use crate::reason::Reason;
@@ -11,7 +11,7 @@ use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::tunnel::{self, End};
 use crate::upstream::UpstreamStream;
 
-/// Serves a connection in clear to its end: of a listener that takes everything.
+/// Serves a connection of a TCP listener until it closes.
 pub(crate) async fn serve(
     connection: Connection,
     mut stream: Stream,
@@ -21,10 +21,10 @@ pub(crate) async fn serve(
     let client = connection.client.address;
     let mut record = SessionRecord::new(L4Protocol::Tcp, client, Arc::clone(&listener.listener));
     let worker = &connection.worker;
-    record.reason = match choice::backend(&listener, None, worker, &mut record) {
+    record.reason = match select::backend(&listener, None, worker, &mut record) {
         Ok(cluster) => {
-            drop(listener); // a connection holds a configuration only while it looks at it
-            match choice::connect(worker, &cluster, &connection.timer, &mut record).await {
+            drop(listener); // do not keep the configuration alive for the whole connection
+            match select::connect(worker, &cluster, &connection.timer, &mut record).await {
                 Ok(endpoint) => pass(&connection, &mut stream, input, endpoint, &mut record).await,
                 Err(reason) => reason,
             }
@@ -34,8 +34,8 @@ pub(crate) async fn serve(
     record.end(worker);
 }
 
-/// Passes everything both ways. Where one side's connection breaks the other's is reset, for an end that was none must
-/// not look like one.
+/// Relays in both directions. If one side breaks, the other is reset, so that a failure does not look like a clean
+/// close.
 pub(super) async fn pass(
     connection: &Connection,
     stream: &mut Stream,

@@ -1,4 +1,4 @@
-//! TLS connections that carry no requests: passed through, or ended here.
+//! TLS listeners at L4: passthrough and termination.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 use super::client_hello::{ClientHello, ClientHelloReader};
 use super::connection::pass;
-use super::{L4Listener, choice};
+use super::{L4Listener, select};
 use crate::buffers::InBuf;
 use crate::connection::Connection;
 use crate::reason::Reason;
@@ -19,7 +19,7 @@ use crate::timer::within;
 use crate::tls;
 use crate::view::Version;
 
-/// Waits for the client's first message and reads the server name in it; nothing is taken from the input.
+/// Waits for the ClientHello and returns its server name, without consuming the input.
 pub(crate) async fn server_name(
     connection: &Connection,
     stream: &mut TcpStream,
@@ -41,22 +41,22 @@ pub(crate) async fn server_name(
     }
 }
 
-/// A connection that a listener below HTTP takes by its server name.
-pub(crate) struct Named {
+/// The L4 listener that a server name selected.
+pub(crate) struct SniMatch {
     pub(crate) listener: Arc<L4Listener>,
     pub(crate) server_name: Option<String>,
 }
 
-/// Serves a TLS connection to its end. Where nothing serves it, it is closed before a byte was written: the client gets
-/// no alert, and a scan learns nothing.
+/// Serves a TLS connection until it closes. If no route matches, it is closed without an alert, so that a scanner
+/// learns nothing.
 pub(crate) async fn serve(
     connection: Connection,
     config: Rc<Version>,
     stream: TcpStream,
     input: InBuf,
-    named: Named,
+    named: SniMatch,
 ) {
-    let Named { listener, server_name } = named;
+    let SniMatch { listener, server_name } = named;
     let client = connection.client.address;
     let mut record = SessionRecord::new(L4Protocol::Tls, client, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
@@ -75,9 +75,9 @@ async fn forward(
     record: &mut SessionRecord,
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
-    let cluster = choice::backend(&listener, server_name, worker, record)?;
+    let cluster = select::backend(&listener, server_name, worker, record)?;
     let mut stream = match listener.listener.protocol {
-        ListenerProtocol::TlsPassthrough(_) => Stream::Clear(stream),
+        ListenerProtocol::TlsPassthrough(_) => Stream::Plaintext(stream),
         _ => {
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
             let accepting =
@@ -87,7 +87,7 @@ async fn forward(
             Stream::Tls(established.stream)
         }
     };
-    drop((config, listener)); // a connection holds a configuration only while it looks at it
-    let endpoint = choice::connect(worker, &cluster, timer, record).await?;
+    drop((config, listener)); // do not keep the configuration alive for the whole connection
+    let endpoint = select::connect(worker, &cluster, timer, record).await?;
     Ok(pass(connection, &mut stream, input, endpoint, record).await)
 }

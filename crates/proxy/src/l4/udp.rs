@@ -1,13 +1,12 @@
-//! UDP listeners: each client's datagrams are a flow, with a socket of its own towards one endpoint.
+//! UDP listeners. Each client's datagrams form a flow, with its own socket to one endpoint.
 //!
-//! Every worker has a socket of the port's set; the kernel gives a client's datagrams to the same one. [`Flows`] is what
-//! a worker knows of its clients, as many as its [`table`] takes; [`flow`] is one of them, and [`socket`] is where they
-//! come in and answers go out.
+//! Every worker has one socket of the port, and the kernel sends a client's datagrams to the same one. [`Flows`]
+//! holds a worker's flows in a bounded [`table`]; [`flow`] is one of them; [`socket`] is the listener's socket.
 
+mod batch;
 mod flow;
 mod socket;
 mod table;
-mod train;
 
 use std::cell::RefCell;
 use std::io;
@@ -21,14 +20,14 @@ use super::L4Listener;
 use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::worker::Worker;
+use batch::{Batch, Buffer};
 use flow::Flow;
 use socket::{Peer, Socket};
-use train::{Buffer, Train};
 
 pub use table::{Begun, FlowTable, FlowsFull};
 
-/// Datagrams, or trains of them, that are handled before others have their turn.
-const BATCH: usize = 64;
+/// The number of reads before the task yields.
+const READS_PER_YIELD: usize = 64;
 
 /// The flows of one socket.
 struct Flows {
@@ -36,14 +35,14 @@ struct Flows {
     port: Arc<OpenPort>,
     socket: Socket,
     flows: RefCell<FlowTable<Peer, Rc<Flow>>>,
-    /// Where datagrams are read to, between two waits.
+    /// The receive buffer. It is never borrowed across an await.
     buffer: RefCell<Buffer>,
-    /// Told when a flow has ended.
+    /// Notified when a flow ends.
     ended: Notify,
 }
 
-/// Serves the datagrams of one socket until `closing` says so: at once where the port has gone, and where the proxy
-/// drains until the flows have ended. What comes after a successor has taken over is the successor's.
+/// Serves one socket until `closing` is set. It stops at once if the port was removed, and after the last flow if
+/// the proxy is draining. After a handover, new datagrams are left to the new process.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
     socket: UdpSocket,
@@ -72,10 +71,10 @@ pub(crate) async fn serve(
     }
     let left = *left.borrow();
     if left {
-        let _ = closing.wait_for(|closing| *closing).await; // only the flows that are there go on
+        let _ = closing.wait_for(|closing| *closing).await; // only existing flows continue
     }
     if flows.worker.draining() {
-        flows.hurry();
+        flows.shorten_timeouts();
         while !flows.flows.borrow().is_empty() {
             tokio::select! {
                 biased;
@@ -97,17 +96,17 @@ pub(crate) async fn serve(
 impl Flows {
     fn receive(self: &Rc<Flows>) {
         self.socket.pause();
-        for _ in 0..BATCH {
+        for _ in 0..READS_PER_YIELD {
             let mut buffer = self.buffer.borrow_mut();
-            let Ok((train, peer)) = self.socket.try_receive(&mut buffer) else { return };
-            self.take(peer, train);
+            let Ok((batch, peer)) = self.socket.try_receive(&mut buffer) else { return };
+            self.take(peer, batch);
         }
     }
 
-    fn take(self: &Rc<Flows>, peer: Peer, train: Train<'_>) {
+    fn take(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
         let known = self.flows.borrow().get(&peer).cloned();
         if let Some(flow) = known {
-            if self.still_serves(&flow) && flow.forward(self, train) {
+            if self.still_serves(&flow) && flow.forward(self, batch) {
                 return;
             }
             self.forget(&peer, &flow);
@@ -116,17 +115,17 @@ impl Flows {
             return;
         }
         if let Some(flow) = self.begin(peer) {
-            flow.forward(self, train);
+            flow.forward(self, batch);
         }
     }
 
-    /// Whether a flow leads where the newest configuration would let it; one that does not ends.
+    /// Whether the current configuration still allows the flow's endpoint. If not, the flow is ended.
     fn still_serves(&self, flow: &Flow) -> bool {
         let generation = self.worker.shared.generation();
         if flow.generation.replace(generation) == generation {
             return true;
         }
-        let serves = self.listener().is_some_and(|listener| flow.is_led_by(&listener));
+        let serves = self.listener().is_some_and(|listener| flow.is_routed_by(&listener));
         if !serves {
             flow.end(Reason::Rerouted);
         }
@@ -141,7 +140,7 @@ impl Flows {
     fn begin(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
         let listener = self.listener()?;
         let make = || Rc::new(Flow::new(&self.worker));
-        let begun = self.flows.borrow_mut().begin(peer, make, |flow| flow.is_answered());
+        let begun = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
         let Ok(begun) = begun else {
             self.worker.metrics.refused(Reason::FlowLimit);
             return None;
@@ -159,8 +158,8 @@ impl Flows {
         }
     }
 
-    /// Lets flows end sooner, for the proxy drains.
-    fn hurry(&self) {
+    /// Applies the shorter idle timeout of draining to all flows.
+    fn shorten_timeouts(&self) {
         for flow in self.flows.borrow().iter() {
             flow.touch(&self.worker);
         }

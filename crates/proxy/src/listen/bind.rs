@@ -1,20 +1,20 @@
-//! Binding: a set of SO_REUSEPORT sockets, after making sure that nobody else holds the port.
+//! Binds a set of `SO_REUSEPORT` sockets, making sure that no other process holds the port.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// Connections that the kernel completes ahead of accepting; it caps this at `net.core.somaxconn`.
+/// The listen backlog. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
 
-/// Datagrams that wait for their worker, in bytes; the kernel caps this at `net.core.rmem_max`.
+/// The UDP receive buffer, in bytes. The kernel caps it at `net.core.rmem_max`.
 const DATAGRAM_BUFFER: usize = 4 << 20;
 
 /// Why an address cannot be bound.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindFailure {
-    /// Another process, or another socket of this one, has it.
+    /// Another socket, of this or another process, is bound to it.
     #[error("the port is in use")]
     InUse,
     /// The process lacks the permission, as for ports below 1024.
@@ -23,10 +23,10 @@ pub enum BindFailure {
     /// The address belongs to no interface of this host.
     #[error("the address is not local")]
     NotLocal,
-    /// With the offset there is no such port.
+    /// The port plus the offset exceeds 65535.
     #[error("the port and the offset add up to more than 65535")]
     PortTooHigh,
-    /// Anything else, in the system's words.
+    /// Any other error, with the system's message.
     #[error("{0}")]
     Other(String),
 }
@@ -42,22 +42,22 @@ impl From<io::Error> for BindFailure {
     }
 }
 
-/// Listens at an address with as many sockets as there are workers. `overlapped`: a socket of ours overlaps the address, as a
-/// wildcard and a specific address of one port do.
+/// Binds one listening socket per worker. `overlapped` means that one of our own sockets overlaps the address, as a
+/// wildcard and a specific address on one port do.
 pub(crate) fn bind_set(
     address: SocketAddr,
     workers: usize,
     overlapped: bool,
 ) -> Result<Vec<TcpListener>, BindFailure> {
     let sockets = bind_all(address, workers, overlapped, open)?;
-    // None listens before all are bound, so that a failure half-way has taken no connection.
+    // Listen only after all are bound, so that a partial failure drops no connection.
     for socket in &sockets {
         socket.listen(BACKLOG)?;
     }
     Ok(sockets.into_iter().map(TcpListener::from).collect())
 }
 
-/// The same for datagrams: the kernel gives those of one client to one of the sockets.
+/// The same for UDP. The kernel sends all datagrams of a client to one of the sockets.
 pub(crate) fn bind_datagrams(
     address: SocketAddr,
     workers: usize,
@@ -67,8 +67,8 @@ pub(crate) fn bind_datagrams(
     Ok(sockets.into_iter().map(UdpSocket::from).collect())
 }
 
-/// Processes that both set SO_REUSEPORT share a port without a word, and for port 0 the kernel may even choose such a one. So
-/// the first socket gets that option only once it is bound, which fails exactly when somebody else has the port.
+/// Processes that both set `SO_REUSEPORT` share a port silently, and for port 0 the kernel may even pick such a
+/// port. So the first socket sets the option only after binding, which fails exactly when the port is taken.
 fn bind_all(
     mut address: SocketAddr,
     workers: usize,
@@ -87,7 +87,7 @@ fn bind_all(
     (0..workers).map(bind).collect()
 }
 
-/// Without SO_REUSEADDR, which for UDP would share the port with anybody who sets it too.
+/// Does not set `SO_REUSEADDR`, which for UDP would share the port with any process that also sets it.
 fn open_datagrams(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
@@ -104,7 +104,7 @@ fn open(address: SocketAddr) -> io::Result<Socket> {
     socket.set_reuse_address(true)?; // restarts do not wait for TIME_WAIT
     socket.set_tcp_nodelay(true)?; // accepted connections inherit it
     if address.is_ipv6() {
-        socket.set_only_v6(true)?; // the model names each family by itself
+        socket.set_only_v6(true)?; // the model lists each address family separately
     }
     Ok(socket)
 }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_another_shares_willingly_is_still_in_use() {
+    fn a_port_held_with_reuseport_by_another_socket_is_in_use() {
         let foreign = open(loopback()).unwrap();
         foreign.set_reuse_port(true).unwrap();
         foreign.bind(&loopback().into()).unwrap();
@@ -135,9 +135,9 @@ mod tests {
         assert_eq!(bind_set(address, 1, false).unwrap_err(), BindFailure::InUse);
     }
 
-    /// Of so many ports drawn by lot, some pairs would be the same.
+    /// Among this many random ports, some would collide.
     #[test]
-    fn a_port_that_the_kernel_chooses_is_nobody_elses() {
+    fn an_ephemeral_port_is_never_shared() {
         let sets: Vec<_> = (0..600).map(|_| bind_datagrams(loopback(), 1, false).unwrap()).collect();
         let ports = sets.iter().flatten().map(|socket| socket.local_addr().unwrap());
         assert_eq!(ports.collect::<std::collections::HashSet<_>>().len(), 600);

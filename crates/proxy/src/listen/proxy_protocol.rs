@@ -1,4 +1,4 @@
-//! The PROXY protocol, versions 1 and 2: who a load balancer in front speaks for.
+//! The PROXY protocol, versions 1 and 2, with which a load balancer passes on the client's address.
 //!
 //! Source: the PROXY protocol specification (HAProxy, 2020/03/05). Ports that expect the header refuse connections
 //! without it: otherwise any client could claim any address.
@@ -8,17 +8,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest line of version 1, CRLF included.
 const V1_MAX: usize = 107;
-/// The longest header of version 2 that we take: addresses and a kilobyte or so of TLVs.
+/// The longest version 2 header that we accept: addresses and a kilobyte or so of TLVs.
 const V2_MAX: usize = 2048;
 
-/// What is known of a header after some bytes.
+/// The result of parsing the bytes so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Header {
     /// More bytes are needed.
     Partial,
     /// There is none, or it is malformed.
     Invalid,
-    /// It took this many bytes. The address is none if the balancer speaks for itself (health checks).
+    /// A header of `len` bytes. `client` is `None` for the load balancer's own connections, such as health checks.
     Complete { len: usize, client: Option<SocketAddr> },
 }
 
@@ -46,7 +46,7 @@ fn parse_v1(input: &[u8]) -> Header {
     }
 }
 
-/// What follows `PROXY `: the outer none is an error, the inner one an unknown client.
+/// Parses what follows `PROXY `. The outer `None` is an error, the inner one an unknown client.
 fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
     let mut words = line.split(' ');
     let family = words.next()?;

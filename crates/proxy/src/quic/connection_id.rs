@@ -1,4 +1,4 @@
-//! Connection IDs that name the process and the worker that has the connection, to nobody but us.
+//! Connection IDs that encode the owning process and worker, readable only with our key.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -8,33 +8,33 @@ use aws_lc_rs::error::Unspecified;
 use quinn::ConnectionId;
 use quinn_proto::{ConnectionIdGenerator, InvalidCid};
 
-/// What tells the IDs of a worker apart, in bytes.
+/// The size of an ID's random part, in bytes.
 const NONCE: usize = 6;
-/// The process's number and the worker's, in bytes.
+/// The size of the process generation and worker index, in bytes.
 const OWNER: usize = 3;
-/// What shows that an ID is one of ours, in bytes.
+/// The size of the authentication tag, in bytes.
 const TAG: usize = 4;
-/// An ID, in bytes.
+/// The size of an ID, in bytes.
 const LENGTH: usize = NONCE + OWNER + TAG;
 
-/// With this bit in its first byte a packet has a long header (RFC 9000 §17.2).
+/// The header form bit in the first byte (RFC 9000 §17.2).
 const LONG_HEADER: u8 = 0x80;
-/// Where the length of the destination's ID stands in a long header, after the version.
+/// The offset of the destination ID's length in a long header.
 const LONG_HEADER_ID: usize = 5;
-/// The version with which a long header begins, after the first byte.
+/// The version field of a long header.
 const VERSION_1: [u8; 4] = [0, 0, 0, 1];
-/// Types of packets with long headers, and where they stand in the first byte (RFC 9000 §17.2).
+/// The packet type mask in the first byte of a long header, and two of its values (RFC 9000 §17.2).
 const TYPE: u8 = 0x30;
 const INITIAL: u8 = 0x00;
 const ZERO_RTT: u8 = 0x10;
 /// The longest ID of version 1, in bytes.
 pub(super) const LONGEST: usize = 20;
 
-/// What is computed of a nonce: what hides the owner, and the tag.
+/// Domain separators for the owner's mask and for the tag.
 const MASK: u8 = 0;
 const AUTHENTICATION: u8 = 1;
 
-/// Who has a connection: a worker of one of the processes that have followed each other.
+/// The worker and process generation that own a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Owner {
     pub(super) generation: u8,
@@ -47,29 +47,29 @@ impl Owner {
         [self.generation, high, low]
     }
 
-    /// Whether it is of a process that came after that of a generation.
-    pub(super) fn came_after(self, generation: u8) -> bool {
+    /// Whether its process is newer than `generation`, allowing for wraparound.
+    pub(super) fn is_newer_than(self, generation: u8) -> bool {
         (1..128).contains(&self.generation.wrapping_sub(generation))
     }
 }
 
-/// For whom the first packet of a datagram is; those that follow it there are for the same (RFC 9000 §12.2).
+/// The destination of a datagram's first packet. Coalesced packets have the same one (RFC 9000 §12.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Destination<'a> {
     /// The ID is one of ours.
     Owner(Owner),
-    /// The client has made the ID up, for a connection that begins (RFC 9000 §7.2).
+    /// A client-chosen ID of a new connection (RFC 9000 §7.2).
     Chosen {
-        /// The ID, of 20 bytes at most.
+        /// At most 20 bytes.
         id: &'a [u8],
-        /// With this packet, and not merely with one that belongs to it.
+        /// Whether this is an Initial packet rather than 0-RTT.
         begins: bool,
     },
-    /// No connection can have it.
-    Nobody,
+    /// The packet cannot belong to any connection.
+    Unknown,
 }
 
-/// What hides the owners, and tells IDs of ours from those that clients make up: AES, of whose blocks a part is used.
+/// The AES key that encrypts owners and authenticates our IDs. Only part of each block is used.
 #[derive(Clone)]
 pub(crate) struct Key(Arc<HeaderProtectionKey>);
 
@@ -81,9 +81,9 @@ impl Key {
 
     fn part_of_block(&self, purpose: u8, nonce: &[u8], owner: [u8; OWNER]) -> [u8; 5] {
         let mut block = [0; 16];
-        let said = std::iter::once(purpose).chain(nonce.iter().copied()).chain(owner);
-        block.iter_mut().zip(said).for_each(|(byte, said)| *byte = said);
-        // It fails for blocks of another length alone.
+        let input = std::iter::once(purpose).chain(nonce.iter().copied()).chain(owner);
+        block.iter_mut().zip(input).for_each(|(byte, input)| *byte = input);
+        // This fails only for a wrong block length.
         self.0.new_mask(&block).unwrap_or_default()
     }
 
@@ -105,7 +105,7 @@ impl Key {
         ConnectionId::new(&[nonce, &self.masked(nonce, owner), &self.tag(nonce, owner)].concat())
     }
 
-    /// Who issued an ID, if we did.
+    /// The owner of an ID, if we issued it.
     fn issuer(&self, id: &[u8]) -> Option<Owner> {
         let (nonce, rest) = id.split_at_checked(NONCE)?;
         let (hidden, tag) = rest.split_first_chunk::<OWNER>()?;
@@ -115,9 +115,9 @@ impl Key {
         (*tag == self.tag(nonce, owner)).then_some(Owner { generation, worker })
     }
 
-    /// For whom a datagram is.
+    /// The destination of a datagram.
     pub(super) fn destination<'a>(&self, datagram: &'a [u8]) -> Destination<'a> {
-        self.of(datagram).unwrap_or(Destination::Nobody)
+        self.of(datagram).unwrap_or(Destination::Unknown)
     }
 
     /// RFC 9000 §17.2, §17.3.
@@ -136,7 +136,7 @@ impl Key {
         (begins_one && id.len() <= LONGEST).then_some(Destination::Chosen { id, begins: kind == INITIAL })
     }
 
-    /// One of `number`, the same for an ID always.
+    /// Hashes an ID to one of `number` workers.
     pub(super) fn share(&self, id: &[u8], number: u16) -> u16 {
         let parts = id.chunks(NONCE).map(|part| self.part_of_block(AUTHENTICATION, part, [u8::MAX; OWNER]));
         let sum = parts.fold(0_u16, |sum, [high, low, ..]| sum ^ u16::from_be_bytes([high, low]));
@@ -193,9 +193,9 @@ mod tests {
     }
 
     proptest! {
-        /// What is issued is found again in either form of header, and only under the key that it was issued under.
+        /// The owner is recovered from both header forms, and only with the issuing key.
         #[test]
-        fn an_id_names_its_owner_to_us_alone(
+        fn an_id_reveals_its_owner_only_with_the_key(
             generation: u8, worker: u16, random: u64, flags: u8, rest: Vec<u8>,
         ) {
             let owner = Owner { generation, worker };
@@ -207,23 +207,23 @@ mod tests {
             }
         }
 
-        /// An ID in which anything was changed is none of ours.
+        /// Changing any byte invalidates an ID.
         #[test]
-        fn a_forged_id_names_nobody(generation: u8, worker: u16, random: u64, at in 0..LENGTH, flip in 1_u8..) {
+        fn a_forged_id_has_no_owner(generation: u8, worker: u16, random: u64, at in 0..LENGTH, flip in 1_u8..) {
             let mut id = key(1).issue(Owner { generation, worker }, random).to_vec();
             id[at] ^= flip;
             prop_assert_eq!(key(1).issuer(&id), None);
         }
 
-        /// Whatever comes from the network is read without a panic, and is for no owner.
+        /// Arbitrary input is parsed without a panic and has no owner.
         #[test]
         fn any_datagram_is_read(datagram: Vec<u8>) {
             prop_assert!(!matches!(key(1).destination(&datagram), Destination::Owner(_)));
         }
 
-        /// Every datagram with which a connection begins has the same share.
+        /// All initial datagrams of a connection go to the same worker.
         #[test]
-        fn a_chosen_id_has_one_share(id in prop::collection::vec(any::<u8>(), 0..=LONGEST), number in 1_u16..9) {
+        fn a_client_chosen_id_always_hashes_to_the_same_worker(id in prop::collection::vec(any::<u8>(), 0..=LONGEST), number in 1_u16..9) {
             let share = key(1).share(&id, number);
             prop_assert!(share < number);
             prop_assert_eq!(key(1).share(&id, number), share);
@@ -236,20 +236,20 @@ mod tests {
         let chosen = |begins| Destination::Chosen { id: &id, begins };
         assert_eq!(key(1).destination(&long(INITIAL, &id, b"")), chosen(true));
         assert_eq!(key(1).destination(&long(ZERO_RTT, &id, b"")), chosen(false));
-        assert_eq!(key(1).destination(&long(0x20, &id, b"")), Destination::Nobody, "a handshake packet");
-        assert_eq!(key(1).destination(&long(INITIAL, &[9; 21], b"")), Destination::Nobody);
+        assert_eq!(key(1).destination(&long(0x20, &id, b"")), Destination::Unknown, "a handshake packet");
+        assert_eq!(key(1).destination(&long(INITIAL, &[9; 21], b"")), Destination::Unknown);
         let other_version = [&[LONG_HEADER, 0, 0, 0, 2, 8], &id[..]].concat();
-        assert_eq!(key(1).destination(&other_version), Destination::Nobody);
+        assert_eq!(key(1).destination(&other_version), Destination::Unknown);
     }
 
     #[test]
-    fn of_two_processes_one_came_after_the_other() {
+    fn generations_are_ordered_with_wraparound() {
         let of = |generation| Owner { generation, worker: 0 };
-        assert!(of(1).came_after(0) && of(0).came_after(255) && of(100).came_after(0));
-        assert!(!of(0).came_after(0) && !of(0).came_after(1) && !of(255).came_after(0));
+        assert!(of(1).is_newer_than(0) && of(0).is_newer_than(255) && of(100).is_newer_than(0));
+        assert!(!of(0).is_newer_than(0) && !of(0).is_newer_than(1) && !of(255).is_newer_than(0));
     }
 
-    /// RFC 9000 §5.1: IDs of one connection must not be recognizable as such.
+    /// RFC 9000 §5.1: the IDs of one connection must not be linkable.
     #[test]
     fn ids_of_a_worker_have_nothing_in_common() {
         let mut generator = Generator::new(key(1), Owner { generation: 1, worker: 3 });

@@ -1,7 +1,7 @@
-//! A handshake that has its settings from the listener that its server name chooses.
+//! Selects a QUIC handshake's TLS settings by SNI.
 //!
-//! quinn asks for the settings of a handshake before anything of it has been read. So a session begins with none: it
-//! keeps the ClientHello until that is whole, and goes on with those of the listener.
+//! quinn needs the settings before it has read anything. So a session starts with placeholder settings, buffers the
+//! ClientHello until it is complete, and then restarts with the listener's.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -21,29 +21,29 @@ use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
 use crate::reason::Reason;
 use crate::shared::Shared;
-use crate::tls::{Chosen, choose};
+use crate::tls::{Selection, choose};
 
-/// The largest ClientHello, in bytes: as much as a TLS record holds (RFC 8446 §5.1). With post-quantum key shares and a
-/// ticket one has two kilobytes.
-const HELLO: usize = 1 << 14;
-/// The type of the handshake's first message, and of a TLS record that holds one (RFC 8446 §4, §5.1).
+/// The largest ClientHello, in bytes: one TLS record (RFC 8446 §5.1). With post-quantum key shares and a ticket it
+/// is about two kilobytes.
+const MAX_HELLO_BYTES: usize = 1 << 14;
+/// The handshake type of a ClientHello, and the content type of its record (RFC 8446 §4, §5.1).
 const CLIENT_HELLO: u8 = 1;
 const HANDSHAKE_RECORD: u8 = 22;
 
-/// The suite of the first packets (RFC 9001 §5.2).
+/// The cipher suite of Initial packets (RFC 9001 §5.2).
 fn initial_suite() -> Result<Suite, rustls::Error> {
     let suite = cipher_suite::TLS13_AES_128_GCM_SHA256.tls13().and_then(rustls::Tls13CipherSuite::quic_suite);
     suite.ok_or(rustls::Error::General("AES-128-GCM cannot protect QUIC packets".into()))
 }
 
-/// How handshakes at a port are begun.
+/// Starts the handshakes of a port.
 pub(super) struct Crypto {
     shared: Arc<Shared>,
     metrics: Arc<WorkerMetrics>,
     address: BindAddress,
     suite: Suite,
-    /// Settings of no listener, for what is the same under all.
-    blank: Arc<QuicServerConfig>,
+    /// Placeholder settings, for operations that are the same for all listeners.
+    placeholder: Arc<QuicServerConfig>,
 }
 
 impl Crypto {
@@ -57,13 +57,13 @@ impl Crypto {
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
-        let blank = Arc::new(quic(Arc::new(config), suite)?);
+        let placeholder = Arc::new(quic(Arc::new(config), suite)?);
         let (shared, metrics) = (Arc::clone(shared), Arc::clone(metrics));
-        Ok(Crypto { shared, metrics, address, suite, blank })
+        Ok(Crypto { shared, metrics, address, suite, placeholder })
     }
 
-    /// The listener for which a client asks, by its whole ClientHello.
-    fn choose(&self, hello: &[u8]) -> Result<(Chosen, QuicServerConfig), Reason> {
+    /// Selects the listener for a complete ClientHello.
+    fn choose(&self, hello: &[u8]) -> Result<(Selection, QuicServerConfig), Reason> {
         let length = u16::try_from(hello.len()).map_err(|_| Reason::TlsHandshake)?.to_be_bytes();
         let record = [&[HANDSHAKE_RECORD, 3, 3], &length[..], hello].concat();
         let mut acceptor = Acceptor::default();
@@ -87,11 +87,11 @@ fn quic(config: Arc<ServerConfig>, suite: Suite) -> Result<QuicServerConfig, rus
 
 impl crypto::ServerConfig for Crypto {
     fn initial_keys(&self, version: u32, id: &ConnectionId) -> Result<Keys, UnsupportedVersion> {
-        self.blank.initial_keys(version, id)
+        self.placeholder.initial_keys(version, id)
     }
 
     fn retry_tag(&self, version: u32, id: &ConnectionId, packet: &[u8]) -> [u8; 16] {
-        self.blank.retry_tag(version, id, packet)
+        self.placeholder.retry_tag(version, id, packet)
     }
 
     fn start_session(
@@ -99,7 +99,7 @@ impl crypto::ServerConfig for Crypto {
         version: u32,
         params: &TransportParameters,
     ) -> Box<dyn crypto::Session> {
-        let inner = Arc::clone(&self.blank).start_session(version, params);
+        let inner = Arc::clone(&self.placeholder).start_session(version, params);
         Box::new(Session {
             crypto: self,
             version,
@@ -111,32 +111,31 @@ impl crypto::ServerConfig for Crypto {
     }
 }
 
-/// A handshake and what comes of it.
+/// The TLS session of a connection.
 struct Session {
     crypto: Arc<Crypto>,
     version: u32,
     params: TransportParameters,
-    /// The ClientHello as far as it has come; nothing once it was whole.
+    /// The ClientHello so far; `None` once it was complete.
     hello: Option<Vec<u8>>,
     inner: Box<dyn crypto::Session>,
-    chosen: Option<Chosen>,
+    chosen: Option<Selection>,
 }
 
-/// What a client that nobody serves is told: nothing that a scan could learn from.
+/// The error for a rejected client. It has no detail that a scanner could use.
 fn refused() -> TransportError {
     TransportError { code: TransportErrorCode::CONNECTION_REFUSED, frame: None, reason: String::new() }
 }
 
-/// Whether a ClientHello is whole (RFC 8446 §4).
+/// Whether a ClientHello is complete (RFC 8446 §4).
 ///
-/// # Errors
-/// If it is none, or too large.
-fn is_whole(hello: &[u8]) -> Result<bool, Reason> {
+/// If it is another message, or too large.
+fn is_complete(hello: &[u8]) -> Result<bool, Reason> {
     match hello {
         [] => Ok(false),
         [CLIENT_HELLO, high, middle, low, rest @ ..] => {
             let length = usize::from(*high) << 16 | usize::from(*middle) << 8 | usize::from(*low);
-            if length > HELLO - 4 { Err(Reason::TlsHandshake) } else { Ok(rest.len() >= length) }
+            if length > MAX_HELLO_BYTES - 4 { Err(Reason::TlsHandshake) } else { Ok(rest.len() >= length) }
         }
         [CLIENT_HELLO, ..] => Ok(false),
         _ => Err(Reason::TlsHandshake),
@@ -144,7 +143,7 @@ fn is_whole(hello: &[u8]) -> Result<bool, Reason> {
 }
 
 impl Session {
-    /// Goes on with the settings of the listener for which the client asks.
+    /// Restarts the session with the selected listener's settings.
     fn begin(&mut self, hello: &[u8]) -> Result<(), TransportError> {
         let (chosen, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
         self.inner = crypto::ServerConfig::start_session(Arc::new(config), self.version, &self.params);
@@ -163,7 +162,7 @@ impl crypto::Session for Session {
         self.inner.initial_keys(id, side)
     }
 
-    /// What was [`Chosen`].
+    /// Returns a [`Selection`].
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         self.inner.handshake_data()?;
         Some(Box::new(self.chosen.clone()?))
@@ -188,7 +187,7 @@ impl crypto::Session for Session {
     fn read_handshake(&mut self, bytes: &[u8]) -> Result<bool, TransportError> {
         let Some(mut hello) = self.hello.take() else { return self.inner.read_handshake(bytes) };
         hello.extend_from_slice(bytes);
-        if !is_whole(&hello).map_err(|reason| self.refuse(reason))? {
+        if !is_complete(&hello).map_err(|reason| self.refuse(reason))? {
             self.hello = Some(hello);
             return Ok(false);
         }
@@ -227,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hello_is_whole_when_as_much_has_come_as_it_says() {
+    fn a_hello_is_complete_at_its_declared_length() {
         for (hello, whole) in [
             (&b""[..], Ok(false)),
             (b"\x01\x00\x00", Ok(false)),
@@ -236,7 +235,7 @@ mod tests {
             (b"\x02", Err(Reason::TlsHandshake)),
             (b"\x01\x00\x40\x00", Err(Reason::TlsHandshake)),
         ] {
-            assert_eq!(is_whole(hello), whole, "{hello:?}");
+            assert_eq!(is_complete(hello), whole, "{hello:?}");
         }
     }
 }

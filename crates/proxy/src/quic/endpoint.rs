@@ -1,4 +1,4 @@
-//! A worker's endpoint at a port: from datagrams to connections, until the port has gone and the last of them.
+//! A worker's QUIC endpoint on one port. It runs until the port is removed and its last connection has closed.
 
 use std::cell::Cell;
 use std::io;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::connection_id::{Generator, Owner};
 use super::crypto::Crypto;
 use super::identity::Keys;
-use super::junction::Junction;
+use super::port_state::PortState;
 use super::socket::{Socket, Sockets};
 use crate::connection::http3;
 use crate::limits::Limits;
@@ -22,29 +22,29 @@ use crate::listen::OpenPort;
 use crate::reason::Reason;
 use crate::worker::Worker;
 
-/// The version of QUIC (RFC 9000 §15), without the drafts that came before it.
+/// QUIC version 1 (RFC 9000 §15). Draft versions are not supported.
 const VERSION_1: u32 = 1;
 
-/// Streams of one direction that a client has open: three that HTTP/3 knows, and room for what it may become.
+/// The limit on a client's unidirectional streams: the three of HTTP/3, plus room for extensions.
 const UNIDIRECTIONAL: u32 = 8;
 
-/// Where a worker serves QUIC.
-pub(crate) struct Place {
+/// What a worker needs to serve QUIC on a port.
+pub(crate) struct EndpointSetup {
     pub(crate) port: Arc<OpenPort>,
     pub(crate) sockets: Sockets,
     pub(crate) keys: Keys,
-    pub(crate) junction: Junction,
+    pub(crate) port_state: PortState,
 }
 
-/// Handshakes of clients whose address is not known to be theirs.
+/// Counts handshakes with clients whose address is not validated.
 #[derive(Default)]
-struct Unproven(Cell<usize>);
+struct UnvalidatedHandshakes(Cell<usize>);
 
-/// One of them.
-pub(crate) struct Handshake(Rc<Unproven>);
+/// One such handshake, counted until it is dropped.
+pub(crate) struct Handshake(Rc<UnvalidatedHandshakes>);
 
-impl Unproven {
-    fn begin(self: &Rc<Unproven>) -> Handshake {
+impl UnvalidatedHandshakes {
+    fn begin(self: &Rc<UnvalidatedHandshakes>) -> Handshake {
         self.0.set(self.0.get() + 1);
         Handshake(Rc::clone(self))
     }
@@ -56,19 +56,19 @@ impl Drop for Handshake {
     }
 }
 
-/// Serves a port until `closing` says so, and then until its connections have ended; unless it says the contrary first.
+/// Serves a port until `closing` is set, then drains its connections. It resumes if `closing` is cleared first.
 pub(crate) async fn serve(
     worker: Rc<Worker>,
-    place: Place,
+    setup: EndpointSetup,
     mut closing: watch::Receiver<bool>,
 ) -> io::Result<()> {
-    let begins = Begins {
+    let acceptor = Acceptor {
         worker: Rc::clone(&worker),
-        port: Arc::clone(&place.port),
-        junction: place.junction.clone(),
-        unproven: Rc::default(),
+        port: Arc::clone(&setup.port),
+        port_state: setup.port_state.clone(),
+        unvalidated: Rc::default(),
     };
-    let endpoint = open(&worker, place)?;
+    let endpoint = open(&worker, setup)?;
     loop {
         let incoming = tokio::select! {
             biased;
@@ -76,27 +76,27 @@ pub(crate) async fn serve(
             incoming = endpoint.accept() => incoming,
         };
         match incoming {
-            Some(incoming) => begins.start(incoming),
-            None if begins.drain(&endpoint, &mut closing).await => {}
+            Some(incoming) => acceptor.start(incoming),
+            None if acceptor.drain(&endpoint, &mut closing).await => {}
             None => return Ok(()),
         }
     }
 }
 
-fn open(worker: &Rc<Worker>, place: Place) -> io::Result<Endpoint> {
-    let Place { port, sockets, keys, junction } = place;
+fn open(worker: &Rc<Worker>, setup: EndpointSetup) -> io::Result<Endpoint> {
+    let EndpointSetup { port, sockets, keys, port_state } = setup;
     let index = u16::try_from(worker.index).map_err(io::Error::other)?;
     let owner = Owner { generation: keys.generation, worker: index };
     let crypto = Crypto::new(&worker.shared, &worker.metrics, port.address).map_err(io::Error::other)?;
     let mut server = ServerConfig::with_crypto(Arc::new(crypto));
     server.transport_config(Arc::new(transport(&worker.shared.options.limits)));
     server.token_key(keys.tokens);
-    server.validation_token.sent(0); // whether one was used before, one worker could not tell of another
+    server.validation_token.sent(0); // workers cannot detect token reuse across each other
     let mut config = EndpointConfig::new(keys.resets);
     let issuing = keys.ids.clone();
     config.supported_versions(vec![VERSION_1]);
     config.cid_generator(move || Box::new(Generator::new(issuing.clone(), owner)));
-    let socket = Socket::new(sockets, (owner, keys.ids), junction, Arc::clone(&worker.metrics))?;
+    let socket = Socket::new(sockets, (owner, keys.ids), port_state, Arc::clone(&worker.metrics))?;
     Endpoint::new_with_abstract_socket(config, Some(server), Arc::new(socket), Arc::new(TokioRuntime))
 }
 
@@ -115,17 +115,17 @@ fn transport(limits: &Limits) -> TransportConfig {
     transport
 }
 
-/// How connections at a port begin, as long as they do.
-struct Begins {
+/// Accepts the connections of a port.
+struct Acceptor {
     worker: Rc<Worker>,
     port: Arc<OpenPort>,
-    junction: Junction,
-    unproven: Rc<Unproven>,
+    port_state: PortState,
+    unvalidated: Rc<UnvalidatedHandshakes>,
 }
 
-impl Begins {
-    /// Lets connections end, which see for themselves that they have to; a proxy that drains knows how long itself. True
-    /// if the port is served again.
+impl Acceptor {
+    /// Waits for the connections to close, which they do by themselves. A draining proxy enforces its own deadline.
+    /// Returns true if the port is served again.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
         let limit = self.worker.shared.options.limits.revoked_client_time;
         let too_late = async {
@@ -140,7 +140,7 @@ impl Begins {
             }
         };
         tokio::select! {
-            biased; // who has come already is not left behind
+            biased; // handle pending connections first
             () = accepting => false,
             () = endpoint.wait_idle() => false,
             () = too_late => false,
@@ -148,12 +148,12 @@ impl Begins {
         }
     }
 
-    /// Whether clients get in. A port that a successor has taken over gets no new ones but those that this process had
-    /// received already, or asked for their address: nobody else knows them.
+    /// Whether to accept connections. After a handover the only new ones are those that this process had already
+    /// received or sent a Retry to, which no other process knows.
     fn is_open(&self) -> bool {
-        // The configuration is known before the command that follows from it.
+        // The configuration is published before the command to close arrives.
         let serves = self.worker.config().port(&self.port.address).is_some_and(|served| served.quic);
-        serves && (!self.worker.draining() || self.junction.has_parted())
+        serves && (!self.worker.draining() || self.port_state.is_handed_over())
     }
 
     fn start(&self, incoming: Incoming) {
@@ -161,10 +161,10 @@ impl Begins {
             return incoming.refuse();
         }
         let (worker, limits) = (&self.worker, &self.worker.shared.options.limits);
-        let is_proven = incoming.remote_address_validated();
-        if !is_proven && self.unproven.0.get() >= limits.quic_handshakes && incoming.may_retry() {
+        let is_validated = incoming.remote_address_validated();
+        if !is_validated && self.unvalidated.0.get() >= limits.quic_handshakes && incoming.may_retry() {
             worker.metrics.quic_retries.add(1);
-            // It fails for those that may not be asked, which this one may.
+            // This fails only if `may_retry` is false.
             let _ = incoming.retry();
             return;
         }
@@ -172,7 +172,7 @@ impl Begins {
             worker.metrics.refused(Reason::ConnectionLimit);
             return incoming.refuse();
         };
-        let handshake = (!is_proven).then(|| self.unproven.begin());
+        let handshake = (!is_validated).then(|| self.unvalidated.begin());
         let open = worker.open_connection();
         let (worker, address) = (Rc::clone(worker), self.port.address);
         tokio::task::spawn_local(async move {

@@ -1,4 +1,4 @@
-//! What the processes that take over from each other have in common, so that each knows what another has issued.
+//! The secret that successive processes share, so that each can validate the IDs and tokens of the others.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::connection_id::Key;
 
-/// As whom a process serves QUIC: a secret that it has from the process before it, and its own number.
+/// A process's QUIC identity: the secret inherited from its predecessor, and its own generation.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     secret: [u8; 32],
-    /// Counts the processes, and begins anew after 255: no connection outlives as many takeovers.
+    /// Wraps around after 255. No connection survives that many handovers.
     generation: u8,
 }
 
@@ -24,14 +24,14 @@ impl fmt::Debug for Identity {
 }
 
 impl Identity {
-    /// Of a process that takes over from none.
+    /// The identity of a process without a predecessor.
     pub(crate) fn random() -> Result<Identity, Unspecified> {
         let mut secret = [0; 32];
         rand::fill(&mut secret)?;
         Ok(Identity { secret, generation: 0 })
     }
 
-    /// That of the next process.
+    /// The identity of the next process.
     pub(crate) fn successor(&self) -> Identity {
         Identity { generation: self.generation.wrapping_add(1), ..self.clone() }
     }
@@ -44,7 +44,7 @@ impl Identity {
     }
 }
 
-/// The keys that follow from an identity.
+/// The keys derived from an identity.
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub(super) generation: u8,
@@ -68,7 +68,7 @@ impl Keys {
         })
     }
 
-    /// The identity of the process that takes over from this one.
+    /// The identity of the next process.
     pub(crate) fn successor(&self) -> Identity {
         self.identity.successor()
     }
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_successor_has_the_same_secret_and_the_next_number_and_after_the_last_comes_the_first() {
+    fn a_successor_has_the_same_secret_and_the_next_generation() {
         let mut identity = Identity::random().unwrap();
         let secret = identity.secret;
         for number in (1..=255).chain([0, 1]) {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_without_its_secret() {
+    fn debug_output_omits_the_secret() {
         let identity = Identity { secret: [7; 32], generation: 3 };
         assert_eq!(format!("{identity:?}"), "Identity { generation: 3, .. }");
         let written = serde_json::to_string(&identity).unwrap();

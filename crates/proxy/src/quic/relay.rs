@@ -1,5 +1,5 @@
-//! Datagrams on their way from the process that receives them to an earlier one that has their connections: over a
-//! socket between the two, each message with what is known of where its datagrams came from.
+//! Forwarding of datagrams to a previous process over a Unix socket. Each message has a header with the original
+//! addresses.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -16,21 +16,21 @@ use rustix::net::{
 use socket2::SockRef;
 use tokio::io::Interest;
 
-/// What wait for an earlier process, in bytes; more is lost, as where a socket is full. The kernel caps this at
+/// The relay's send buffer, in bytes. More is dropped, as on a full socket. The kernel caps it at
 /// `net.core.wmem_max`.
-const WAITING: usize = 4 << 20;
+const BUFFER_BYTES: usize = 4 << 20;
 
-/// An address's family, and its bytes.
+/// The size of an encoded address: its family and 16 bytes.
 const ADDRESS: usize = 1 + 16;
-/// What precedes the datagrams of a message: the client's address, its port and scope, the address that it has sent to,
-/// ECN, and how long each datagram but the last is.
+/// The size of a message header: the client's address, port and scope, the destination address, ECN, and the
+/// segment size.
 const HEADER: usize = ADDRESS + 2 + 4 + ADDRESS + 1 + 4;
 
-/// Both ends of a way to this process, for each end what has it.
+/// The two ends of a relay to this process.
 pub(super) struct Pair {
-    /// Where this process receives.
+    /// The receiving end.
     pub(super) ours: UnixDatagram,
-    /// Where its successor, and those that follow, send.
+    /// The sending end, for later processes.
     pub(super) theirs: OwnedFd,
 }
 
@@ -40,22 +40,22 @@ impl Pair {
         ours.set_nonblocking(true)?;
         let end = SockRef::from(&theirs);
         end.set_nonblocking(true)?;
-        end.set_send_buffer_size(WAITING)?;
+        end.set_send_buffer_size(BUFFER_BYTES)?;
         Ok(Pair { ours, theirs: theirs.into() })
     }
 }
 
-/// What became of datagrams that were sent.
+/// The result of sending over a relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sent {
     Passed,
-    /// Too many wait.
+    /// The buffer is full.
     Lost,
-    /// The other process has ended what it had there.
+    /// The other process has closed the relay.
     Ended,
 }
 
-/// The way to a worker of an earlier process.
+/// The sending end of a relay to a worker of a previous process.
 #[derive(Debug)]
 pub(super) struct Relay {
     end: OwnedFd,
@@ -67,17 +67,17 @@ impl Relay {
         Relay { end, ended: AtomicBool::new(false) }
     }
 
-    /// For another process that may send too.
+    /// A duplicate for another process.
     pub(super) fn end(&self) -> io::Result<OwnedFd> {
         self.end.try_clone()
     }
 
-    /// Whether nobody receives there any more.
+    /// Whether the receiver has closed the relay.
     pub(super) fn is_ended(&self) -> bool {
         self.ended.load(Ordering::Relaxed)
     }
 
-    /// Sends datagrams that came as `meta` says.
+    /// Forwards datagrams with their metadata.
     pub(super) fn send(&self, meta: &RecvMeta, datagrams: &[u8]) -> Sent {
         if self.is_ended() {
             return Sent::Ended;
@@ -97,7 +97,7 @@ impl Relay {
     }
 }
 
-/// Receives what a [`Relay`] of another process sends, as from a socket of UDP.
+/// Receives from a [`Relay`] as if from a UDP socket.
 pub(super) fn poll_receive(
     socket: &tokio::net::UnixDatagram,
     cx: &mut Context<'_>,
@@ -119,10 +119,9 @@ pub(super) fn poll_receive(
     }
 }
 
-/// A message; of one that nobody can have sent nothing is left.
+/// Receives one message. A malformed one yields an empty datagram.
 ///
-/// # Errors
-/// `WouldBlock` when there is none, for whatever reason: connections outlive what goes wrong here.
+/// `WouldBlock` for any failure, so that relay errors do not close connections.
 fn receive(socket: &tokio::net::UnixDatagram, buf: &mut [u8]) -> io::Result<RecvMeta> {
     let mut header = [0; HEADER];
     let mut parts = [IoSliceMut::new(&mut header), IoSliceMut::new(buf)];
@@ -199,21 +198,21 @@ mod tests {
         RecvMeta { addr, len, stride, ecn, dst_ip }
     }
 
-    fn said(meta: &RecvMeta) -> (SocketAddr, usize, usize, Option<u8>, Option<IpAddr>) {
+    fn metadata(meta: &RecvMeta) -> (SocketAddr, usize, usize, Option<u8>, Option<IpAddr>) {
         (meta.addr, meta.len, meta.stride, meta.ecn.map(|ecn| ecn as u8), meta.dst_ip)
     }
 
     proptest! {
-        /// What is known of a datagram is what its receiver would have known.
+        /// The receiver gets the metadata that the UDP socket reported.
         #[test]
-        fn a_header_says_what_the_socket_did(
+        fn the_header_preserves_the_metadata(
             ip: IpAddr, port: u16, dst_ip: Option<IpAddr>, ecn in 0_u8..4, len in 0_usize..100_000, stride: u32,
         ) {
             let meta = meta(SocketAddr::new(ip, port), dst_ip, ecn, (len, usize::try_from(stride).unwrap()));
-            prop_assert_eq!(said(&parse(&header(&meta), len).unwrap()), said(&meta));
+            prop_assert_eq!(metadata(&parse(&header(&meta), len).unwrap()), metadata(&meta));
         }
 
-        /// Another release may write another header; whatever it is, it is read without a panic.
+        /// Another release may write a different header, which must not cause a panic.
         #[test]
         fn any_header_is_read(header: [u8; 32], rest: [u8; HEADER - 32], len: usize) {
             let header: [u8; HEADER] = [&header[..], &rest].concat().try_into().unwrap();
@@ -239,17 +238,17 @@ mod tests {
             poll_receive(&ours, cx, &mut bufs, &mut metas)
         });
         assert_eq!(received.await.unwrap(), 2);
-        assert_eq!((said(&metas[0]), &one[..5]), (said(&first), &b"aabbc"[..]));
-        assert_eq!((said(&metas[1]), &two[..3]), (said(&second), &b"ddd"[..]));
+        assert_eq!((metadata(&metas[0]), &one[..5]), (metadata(&first), &b"aabbc"[..]));
+        assert_eq!((metadata(&metas[1]), &two[..3]), (metadata(&second), &b"ddd"[..]));
         drop(ours);
         assert!(!relay.is_ended());
         assert_eq!((relay.send(&first, b"aabbc"), relay.is_ended()), (Sent::Ended, true));
         assert_eq!(also.send(&second, b"ddd"), Sent::Ended);
     }
 
-    /// A process that does not read holds nobody up.
+    /// A process that does not read must not block the sender.
     #[test]
-    fn what_nobody_takes_is_lost() {
+    fn datagrams_are_dropped_when_the_relay_is_full() {
         let pair = Pair::open().unwrap();
         let relay = Relay::new(pair.theirs);
         let meta = meta(SocketAddr::from(([192, 0, 2, 1], 9)), None, 0, (1200, 1200));

@@ -1,4 +1,4 @@
-//! The socket of a worker's endpoint, which hands over to others what is theirs.
+//! The socket of a worker's endpoint. It forwards packets that belong to other workers or processes.
 
 use std::fmt;
 use std::io::{self, IoSliceMut};
@@ -16,23 +16,25 @@ use tokio::net::UnixDatagram;
 use tokio::sync::mpsc;
 
 use super::connection_id::{Destination, Key, Owner};
-use super::earlier::{At, Earlier};
-use super::junction::{Handed, Junction, Reader, Source};
-use super::openings::Openings;
+use super::initial_ids::InitialIds;
+use super::port_state::{Forwarded, PortState, Reader, Source};
+use super::predecessors::{Predecessors, RelayIndex};
 use super::relay::{self, Sent};
 
-/// The sockets of a port that are a worker's. Two workers that receive with one would part a client's datagrams.
+/// A worker's sockets on a port. Two workers never receive on the same one, because that would split a client's
+/// datagrams.
 pub(crate) struct Sockets {
     /// At least one. The worker sends with the first.
     pub(crate) own: Vec<UdpSocket>,
-    /// Whether another worker receives with it.
+    /// Whether another worker receives on it, so that this one only sends.
     pub(crate) borrowed: bool,
-    /// Whether any worker's is borrowed: then a client's ID, not the socket that it came to, says who has its connection.
-    pub(crate) are_few: bool,
+    /// Whether there are fewer sockets than workers. New connections are then assigned by their ID, not by the
+    /// receiving socket.
+    pub(crate) has_fewer_sockets: bool,
 }
 
 impl Sockets {
-    /// Those of a worker, of as many as there are.
+    /// A worker's share of the port's sockets.
     pub(crate) fn of(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
         let dealt = all.iter().skip(worker).step_by(workers.max(1));
         let mut own = dealt.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
@@ -41,7 +43,7 @@ impl Sockets {
             let lender = all.get(worker.checked_rem(all.len()).unwrap_or_default());
             own.push(lender.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
         }
-        Ok(Sockets { own, borrowed, are_few: all.len() < workers })
+        Ok(Sockets { own, borrowed, has_fewer_sockets: all.len() < workers })
     }
 }
 
@@ -50,37 +52,37 @@ pub(super) struct Socket {
     first: Arc<dyn AsyncUdpSocket>,
     more: Vec<Arc<dyn AsyncUdpSocket>>,
     borrowed: bool,
-    /// Whose turn it is.
+    /// Rotates which socket is read first.
     turn: AtomicUsize,
     owner: Owner,
     key: Key,
-    junction: Junction,
-    /// As many workers as connections that begin are dealt to.
-    dealt_to: Option<u16>,
-    /// Locked by this worker alone.
-    handed: Mutex<mpsc::Receiver<Handed>>,
+    port_state: PortState,
+    /// The number of workers to hash new connections over, if they are assigned by ID.
+    hash_over: Option<u16>,
+    /// Only this worker locks it.
+    forwarded: Mutex<mpsc::Receiver<Forwarded>>,
     metrics: Arc<WorkerMetrics>,
 }
 
 /// Where a datagram belongs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Target {
     Here,
     Worker(u16),
-    Earlier(At),
-    Nowhere,
+    Predecessors(RelayIndex),
+    Discard,
 }
 
 impl Socket {
     pub(super) fn new(
         sockets: Sockets,
         (owner, key): (Owner, Key),
-        junction: Junction,
+        port_state: PortState,
         metrics: Arc<WorkerMetrics>,
     ) -> io::Result<Socket> {
         let mut own = sockets.own.into_iter().map(|socket| TokioRuntime.wrap_udp_socket(socket));
         let first = own.next().ok_or(io::ErrorKind::NotFound)??;
-        let dealt_to = u16::try_from(junction.workers()).ok().filter(|_| sockets.are_few);
+        let hash_over = u16::try_from(port_state.workers()).ok().filter(|_| sockets.has_fewer_sockets);
         Ok(Socket {
             first,
             more: own.collect::<io::Result<_>>()?,
@@ -88,19 +90,19 @@ impl Socket {
             turn: AtomicUsize::new(0),
             owner,
             key,
-            dealt_to,
-            handed: Mutex::new(junction.take(owner.worker).ok_or(io::ErrorKind::NotFound)?),
-            junction,
+            hash_over,
+            forwarded: Mutex::new(port_state.take(owner.worker).ok_or(io::ErrorKind::NotFound)?),
+            port_state,
             metrics,
         })
     }
 
-    /// Takes what others have left here.
+    /// Receives datagrams that other workers forwarded.
     fn take(&self, cx: &mut Context<'_>, bufs: &mut [IoSliceMut<'_>], meta: &mut [RecvMeta]) -> usize {
-        let mut handed = self.handed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut forwarded = self.forwarded.lock().unwrap_or_else(PoisonError::into_inner);
         let mut taken = 0;
         for (buf, meta) in bufs.iter_mut().zip(meta) {
-            let Poll::Ready(Some(datagram)) = handed.poll_recv(cx) else { break };
+            let Poll::Ready(Some(datagram)) = forwarded.poll_recv(cx) else { break };
             *meta = datagram.meta;
             match buf.get_mut(..datagram.bytes.len()) {
                 Some(buf) => buf.copy_from_slice(&datagram.bytes),
@@ -111,10 +113,10 @@ impl Socket {
         taken
     }
 
-    /// Receives from the sockets in turn, and sorts what came.
+    /// Receives from the sockets in rotation, and forwards what belongs elsewhere.
     fn receive(
         &self,
-        (earlier, openings): (&Earlier, &mut Openings),
+        (predecessors, initial_ids): (&Predecessors, &mut InitialIds),
         cx: &mut Context<'_>,
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
@@ -124,7 +126,7 @@ impl Socket {
         for socket in own.clone().skip(turn).chain(own.take(turn)) {
             let Poll::Ready(received) = socket.poll_recv(cx, bufs, meta)? else { continue };
             for (buf, meta) in bufs.iter_mut().zip(meta).take(received) {
-                self.sort((earlier, openings), buf, meta);
+                self.sort((predecessors, initial_ids), buf, meta);
             }
             return Poll::Ready(Ok(received));
         }
@@ -132,56 +134,61 @@ impl Socket {
     }
 
     /// Where a datagram belongs.
-    fn way(&self, earlier: &Earlier, openings: &mut Openings, datagram: &[u8]) -> Way {
+    fn target(&self, predecessors: &Predecessors, initial_ids: &mut InitialIds, datagram: &[u8]) -> Target {
         match self.key.destination(datagram) {
-            Destination::Owner(owner) => self.way_to(earlier, owner),
+            Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
             Destination::Chosen { id, begins } => {
-                if let Some(at) = earlier.of_chosen(id) {
-                    return Way::Earlier(at);
+                if let Some(at) = predecessors.of_chosen(id) {
+                    return Target::Predecessors(at);
                 }
-                let worker = self.dealt_to.map_or(self.owner.worker, |workers| self.key.share(id, workers));
+                let worker = self.hash_over.map_or(self.owner.worker, |workers| self.key.share(id, workers));
                 if begins {
-                    openings.note(id, worker, Instant::now());
+                    initial_ids.note(id, worker, Instant::now());
                 }
-                self.way_to_worker(worker)
+                self.target_of_worker(worker)
             }
-            Destination::Nobody => Way::Here,
+            Destination::Unknown => Target::Here,
         }
     }
 
-    /// What is for a process of which nothing is left is for nobody: the client is told so here.
-    fn way_to(&self, earlier: &Earlier, owner: Owner) -> Way {
+    /// Packets for a process that has exited are handled here, so that the client gets a stateless reset.
+    fn target_of_owner(&self, predecessors: &Predecessors, owner: Owner) -> Target {
         if owner.generation == self.owner.generation {
-            return self.way_to_worker(owner.worker);
+            return self.target_of_worker(owner.worker);
         }
-        match earlier.of(owner) {
-            Some(at) => Way::Earlier(at),
-            None if owner.came_after(self.owner.generation) => Way::Nowhere,
-            None => Way::Here,
+        match predecessors.of(owner) {
+            Some(at) => Target::Predecessors(at),
+            None if owner.is_newer_than(self.owner.generation) => Target::Discard,
+            None => Target::Here,
         }
     }
 
-    fn way_to_worker(&self, worker: u16) -> Way {
-        if worker == self.owner.worker { Way::Here } else { Way::Worker(worker) }
+    fn target_of_worker(&self, worker: u16) -> Target {
+        if worker == self.owner.worker { Target::Here } else { Target::Worker(worker) }
     }
 
-    /// Hands over what is not this worker's, and leaves the rest. One buffer may hold several datagrams of a client.
-    fn sort(&self, (earlier, openings): (&Earlier, &mut Openings), buf: &mut [u8], meta: &mut RecvMeta) {
+    /// Forwards the datagrams that belong elsewhere and compacts the rest. With GRO, one buffer holds several.
+    fn sort(
+        &self,
+        (predecessors, initial_ids): (&Predecessors, &mut InitialIds),
+        buf: &mut [u8],
+        meta: &mut RecvMeta,
+    ) {
         let (whole, stride) = (meta.len, meta.stride.max(1));
         let (mut kept, mut at) = (0, 0);
         while at < whole {
-            let mut way = |at: usize| {
+            let mut target = |at: usize| {
                 let end = whole.min(at.saturating_add(stride));
-                (self.way(earlier, openings, buf.get(at..end).unwrap_or_default()), end)
+                (self.target(predecessors, initial_ids, buf.get(at..end).unwrap_or_default()), end)
             };
-            let (to, mut end) = way(at);
+            let (to, mut end) = target(at);
             while end < whole
-                && let (also, next) = way(end)
+                && let (also, next) = target(end)
                 && also == to
             {
                 end = next;
             }
-            if !self.hand(earlier, to, meta, buf.get(at..end).unwrap_or_default()) {
+            if !self.forward(predecessors, to, meta, buf.get(at..end).unwrap_or_default()) {
                 if kept != at {
                     buf.copy_within(at..end, kept);
                 }
@@ -192,18 +199,19 @@ impl Socket {
         meta.len = kept;
     }
 
-    /// Hands datagrams over; false if they are for this worker.
-    fn hand(&self, earlier: &Earlier, to: Way, meta: &RecvMeta, datagrams: &[u8]) -> bool {
+    /// Forwards datagrams. Returns false if this worker must handle them.
+    fn forward(&self, predecessors: &Predecessors, to: Target, meta: &RecvMeta, datagrams: &[u8]) -> bool {
         let stride = meta.stride.max(1);
         let count = datagrams.len().div_ceil(stride) as u64;
         let passed = match to {
-            Way::Here => return false,
-            Way::Nowhere => 0,
-            Way::Worker(worker) => {
-                let handed = datagrams.chunks(stride).filter(|one| self.junction.hand(worker, meta, one));
-                handed.count() as u64
+            Target::Here => return false,
+            Target::Discard => 0,
+            Target::Worker(worker) => {
+                let forwarded =
+                    datagrams.chunks(stride).filter(|one| self.port_state.forward(worker, meta, one));
+                forwarded.count() as u64
             }
-            Way::Earlier(at) => match earlier.send(at, meta, datagrams) {
+            Target::Predecessors(at) => match predecessors.send(at, meta, datagrams) {
                 Sent::Passed => count,
                 Sent::Lost => 0,
                 Sent::Ended => return false,
@@ -215,15 +223,15 @@ impl Socket {
     }
 }
 
-/// What comes from a successor is for this worker, however it is addressed.
+/// Everything on the relay from the new process is for this worker, whatever its ID.
 fn poll_successor(
     source: &mut Source,
     cx: &mut Context<'_>,
     bufs: &mut [IoSliceMut<'_>],
     meta: &mut [RecvMeta],
 ) -> Poll<io::Result<usize>> {
-    if let Source::Parted(_) = source
-        && let Source::Parted(socket) = std::mem::replace(source, Source::Nothing)
+    if let Source::PendingRelay(_) = source
+        && let Source::PendingRelay(socket) = std::mem::replace(source, Source::Nothing)
     {
         *source = Source::Successor(UnixDatagram::from_std(socket)?);
     }
@@ -241,7 +249,7 @@ impl fmt::Debug for Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        self.junction.end(self.owner.worker);
+        self.port_state.end(self.owner.worker);
     }
 }
 
@@ -264,11 +272,11 @@ impl AsyncUdpSocket for Socket {
         if taken > 0 {
             return Poll::Ready(Ok(taken));
         }
-        let Some(mut reader) = self.junction.reader(self.owner.worker) else { return Poll::Pending };
+        let Some(mut reader) = self.port_state.reader(self.owner.worker) else { return Poll::Pending };
         reader.watch(cx);
-        let Reader { source, openings, .. } = &mut *reader;
+        let Reader { source, initial_ids, .. } = &mut *reader;
         match source {
-            Source::Network(earlier) => self.receive((earlier, openings), cx, bufs, meta),
+            Source::Network(predecessors) => self.receive((predecessors, initial_ids), cx, bufs, meta),
             other => poll_successor(other, cx, bufs, meta),
         }
     }
@@ -293,13 +301,13 @@ impl AsyncUdpSocket for Socket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::quic::Parting;
+    use crate::quic::PreparedPort;
+    use crate::quic::handover::Estate;
     use crate::quic::identity::{Identity, Keys};
-    use crate::quic::succession::Estate;
 
     /// A new binary may have more or fewer workers than the old one had.
     #[test]
-    fn no_socket_is_without_a_worker_that_receives_and_none_has_two() {
+    fn every_socket_has_exactly_one_receiving_worker() {
         for (sockets, workers) in [(1, 3), (3, 1), (3, 2), (2, 2)] {
             let all: Vec<_> = (0..sockets).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
             let of = |worker| Sockets::of(&all, worker, workers).unwrap();
@@ -312,17 +320,17 @@ mod tests {
             expected.sort_unstable();
             assert_eq!(received, expected);
             assert!((0..workers).all(|worker| !of(worker).own.is_empty()), "each sends");
-            assert_eq!(of(0).are_few, sockets < workers);
+            assert_eq!(of(0).has_fewer_sockets, sockets < workers);
         }
         assert!(Sockets::of(&[], 0, 1).is_err());
     }
 
-    /// A worker's socket, of two workers of this generation.
-    fn socket(keys: &Keys, are_few: bool) -> Socket {
+    /// The socket of the first of two workers.
+    fn socket(keys: &Keys, has_fewer_sockets: bool) -> Socket {
         let own = vec![UdpSocket::bind("127.0.0.1:0").unwrap()];
-        let sockets = Sockets { own, borrowed: false, are_few };
+        let sockets = Sockets { own, borrowed: false, has_fewer_sockets };
         let owner = Owner { generation: keys.generation, worker: 0 };
-        Socket::new(sockets, (owner, keys.ids.clone()), Junction::of(2, true), Arc::default()).unwrap()
+        Socket::new(sockets, (owner, keys.ids.clone()), PortState::of(2, true), Arc::default()).unwrap()
     }
 
     fn short(keys: &Keys, generation: u8, worker: u16) -> Vec<u8> {
@@ -330,44 +338,44 @@ mod tests {
         [&[0x40], &id[..], &[0; 20]].concat()
     }
 
-    /// Only what comes from the network goes to an earlier process, and nothing ever goes to a later one: no datagram
-    /// can go round.
+    /// Packets go only from the network to older processes, never to newer ones, so they cannot loop.
     #[tokio::test]
     async fn datagrams_go_to_the_worker_and_process_that_have_their_connection() {
         let address = SocketAddr::from(([127, 0, 0, 1], 9));
         let old = Keys::of(Identity::random().unwrap()).unwrap();
         let keys = Keys::of(old.successor()).unwrap();
-        let junction = Junction::of(2, false);
-        let estate = Estate::of(vec![Parting::prepare(address, &junction).unwrap()], &old, &[address]);
-        let (earlier, mut openings) = (estate.by_port().remove(&address).unwrap(), Openings::default());
+        let port_state = PortState::of(2, false);
+        let estate = Estate::of(vec![PreparedPort::prepare(address, &port_state).unwrap()], &old, &[address]);
+        let (predecessors, mut initial_ids) =
+            (estate.by_port().remove(&address).unwrap(), InitialIds::default());
         let socket = socket(&keys, false);
-        let mut way = |datagram: &[u8]| socket.way(&earlier, &mut openings, datagram);
-        let to_old = |worker| Way::Earlier(earlier.of(Owner { generation: 0, worker }).unwrap());
-        assert!(way(&short(&keys, 1, 0)) == Way::Here);
-        assert!(way(&short(&keys, 1, 1)) == Way::Worker(1));
-        assert!(way(&short(&keys, 0, 0)) == to_old(0));
-        assert!(way(&short(&keys, 0, 1)) == to_old(1));
+        let mut target = |datagram: &[u8]| socket.target(&predecessors, &mut initial_ids, datagram);
+        let to_old = |worker| Target::Predecessors(predecessors.of(Owner { generation: 0, worker }).unwrap());
+        assert!(target(&short(&keys, 1, 0)) == Target::Here);
+        assert!(target(&short(&keys, 1, 1)) == Target::Worker(1));
+        assert!(target(&short(&keys, 0, 0)) == to_old(0));
+        assert!(target(&short(&keys, 0, 1)) == to_old(1));
         assert!(
-            way(&short(&keys, 255, 0)) == Way::Here,
+            target(&short(&keys, 255, 0)) == Target::Here,
             "nothing is left of that process: the client is told"
         );
-        assert!(way(&short(&keys, 2, 0)) == Way::Nowhere, "a later process knows what to say of it");
-        assert!(way(b"") == Way::Here);
+        assert!(target(&short(&keys, 2, 0)) == Target::Discard, "a later process knows what to say of it");
+        assert!(target(b"") == Target::Here);
     }
 
-    /// Where there are fewer sockets than workers, a hello of several datagrams may come to several.
+    /// With fewer sockets than workers, the datagrams of one ClientHello may arrive on different sockets.
     #[tokio::test]
-    async fn what_begins_is_dealt_to_workers_by_the_clients_id() {
+    async fn new_connections_are_assigned_to_workers_by_the_clients_id() {
         let keys = Keys::of(Identity::random().unwrap()).unwrap();
-        let (socket, mut openings) = (socket(&keys, true), Openings::default());
+        let (socket, mut initial_ids) = (socket(&keys, true), InitialIds::default());
         let hello = |id: u8| [&[0xc0, 0, 0, 0, 1, 8], &[id; 8][..], &[0; 20]].concat();
         let ways = (0..64).map(|id| {
-            let first = socket.way(&Earlier::default(), &mut openings, &hello(id));
-            assert!(socket.way(&Earlier::default(), &mut openings, &hello(id)) == first);
-            usize::from(first == Way::Here)
+            let first = socket.target(&Predecessors::default(), &mut initial_ids, &hello(id));
+            assert!(socket.target(&Predecessors::default(), &mut initial_ids, &hello(id)) == first);
+            usize::from(first == Target::Here)
         });
         let here: usize = ways.sum();
         assert!((8..56).contains(&here), "{here} of 64");
-        assert_eq!(openings.take(Instant::now()).count(), 64);
+        assert_eq!(initial_ids.take(Instant::now()).count(), 64);
     }
 }

@@ -1,4 +1,4 @@
-//! The routes of a port's listeners below HTTP, compiled.
+//! The compiled routes of a port's L4 listeners.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use portcullis_routing::{ByListener, L4Entry, L4Table, Scheme};
 use crate::tables::rule::WeightedBackends;
 use crate::upstream::GatewayTls;
 
-/// The listeners of a port that are below HTTP.
+/// The L4 listeners of a port.
 #[derive(Clone, Default)]
 pub(crate) struct L4Port {
     listeners: ByListener<Arc<L4Listener>>,
-    /// The one that takes everything, where server names tell nothing apart. Should there be two for a moment, the one
-    /// that stays must not be lost.
+    /// The TCP or UDP listener, which takes all traffic. If there are briefly two, the one that stays must not be
+    /// lost.
     everything: Vec<Arc<L4Listener>>,
 }
 
@@ -52,24 +52,24 @@ impl L4Port {
         next
     }
 
-    /// Whether some listener ends TLS or passes it through.
+    /// Whether some listener terminates TLS or passes it through.
     pub(crate) fn takes_tls(&self) -> bool {
         self.everything.is_empty() && !self.listeners.is_empty()
     }
 
-    /// The listener of this name; none if it takes requests.
+    /// The listener with this ID. `None` if it is an HTTP listener.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<L4Listener>> {
         self.listeners.get(id)
     }
 
-    /// The listener that takes whatever comes.
+    /// The TCP or UDP listener, which takes all traffic.
     pub(crate) fn everything(&self) -> Option<&Arc<L4Listener>> {
         self.everything.last()
     }
 }
 
 impl L4Listener {
-    /// The route that takes a connection, by its server name in canonical form.
+    /// The route for a canonical server name.
     pub(crate) fn route(&self, server_name: Option<&str>) -> Option<&Arc<L4Entry<WeightedBackends>>> {
         self.routes.lookup(server_name)
     }

@@ -4,7 +4,7 @@ use portcullis_model::{EndpointState, EndpointsKey, Transport};
 use serde::{Deserialize, Serialize};
 
 use crate::shared::Shared;
-use crate::upstream::Seen;
+use crate::upstream::EndpointStatus;
 
 /// What `/endpoints` of the admin endpoint says, in JSON: all backends that rules lead to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,11 +51,11 @@ pub struct ReportedEndpoint {
 
 /// The report of a proxy.
 pub(crate) fn report(shared: &Shared) -> EndpointsReport {
-    let seen = shared.endpoints.seen();
-    EndpointsReport { backends: seen.iter().map(|(key, endpoints)| backend(key, endpoints)).collect() }
+    let statuses = shared.endpoints.statuses();
+    EndpointsReport { backends: statuses.iter().map(|(key, endpoints)| backend(key, endpoints)).collect() }
 }
 
-fn backend(key: &EndpointsKey, endpoints: &[Seen]) -> ReportedBackend {
+fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend {
     ReportedBackend {
         kind: key.origin.kind.to_string(),
         namespace: key.origin.namespace.to_string(),
@@ -69,15 +69,15 @@ fn backend(key: &EndpointsKey, endpoints: &[Seen]) -> ReportedBackend {
     }
 }
 
-fn endpoint(seen: &Seen) -> ReportedEndpoint {
+fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
     ReportedEndpoint {
-        address: seen.address.to_string(),
-        state: match seen.state {
+        address: status.address.to_string(),
+        state: match status.state {
             EndpointState::Ready => "ready".to_owned(),
             EndpointState::Draining => "draining".to_owned(),
         },
-        used: seen.used && seen.ejected.is_none(),
-        ejected_for_seconds: seen.ejected,
-        slow_start: seen.warming,
+        used: status.used && status.ejected.is_none(),
+        ejected_for_seconds: status.ejected,
+        slow_start: status.warming,
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn collect(shared: &Shared) -> Vec<MetricFamily> {
     let listeners = config.ports.values().flat_map(|served| served.table.listeners());
     let certificates =
         listeners.filter_map(|table| table.listener().protocol.tls()).flat_map(|tls| &tls.certificates);
-    let ejected = shared.endpoints.seen().into_iter().filter_map(|(key, endpoints)| {
+    let ejected = shared.endpoints.statuses().into_iter().filter_map(|(key, endpoints)| {
         let count = endpoints.iter().filter(|endpoint| endpoint.ejected.is_some()).count();
         (count > 0).then_some((key, count as u64))
     });

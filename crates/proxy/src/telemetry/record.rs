@@ -1,4 +1,4 @@
-//! What is known of a request when it ends: the one source of its metrics, its log line and its debug header.
+//! The record of a request: the single source of its metrics, log lines, spans and debug header.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -17,7 +17,7 @@ use crate::tables::{CompiledRule, ExportChannel, PortLogs, ServedPort};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
-/// A request under way.
+/// A request in progress.
 pub(crate) struct Record {
     pub(crate) started: Instant,
     pub(crate) client: SocketAddr,
@@ -29,34 +29,39 @@ pub(crate) struct Record {
     pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     pub(crate) attempts: u32,
-    /// 0 until an answer has begun.
+    /// 0 until a response has started.
     pub(crate) status: u16,
     pub(crate) reason: Reason,
-    /// Bytes of the request's body.
+    /// Request body bytes.
     pub(crate) received: u64,
-    /// Bytes of the answer's body.
+    /// Response body bytes.
     pub(crate) sent: u64,
-    /// What the listeners' logs say beside this; only where there are any.
-    pub(crate) seen: Option<Box<Seen>>,
-    /// The client, which is trusted, asked how its request was handled.
+    /// Present only if the port has access logs or tracing.
+    pub(crate) log_context: Option<Box<LogContext>>,
+    /// A trusted client asked for the debug header.
     pub(crate) explain: bool,
 }
 
 /// What the listeners' access logs and traces need beyond the record itself.
-pub(crate) struct Seen {
+pub(crate) struct LogContext {
     capture: RequestCapture<ExportChannel>,
     pub(crate) cluster: Option<Arc<Cluster>>,
 }
 
-impl Seen {
+impl LogContext {
     /// Captures the request headers and starts the trace.
-    pub(crate) fn of(plan: &Arc<PortLogs>, head: &RequestHead, client: &Client, worker: &Worker) -> Seen {
+    pub(crate) fn of(
+        plan: &Arc<PortLogs>,
+        head: &RequestHead,
+        client: &Client,
+        worker: &Worker,
+    ) -> LogContext {
         let scheme = match client.scheme {
             Scheme::Http => "http",
             Scheme::Https => "https",
         };
         let capture = RequestCapture::new(plan, head, scheme, client.server_name.clone(), || worker.random());
-        Seen { capture, cluster: None }
+        LogContext { capture, cluster: None }
     }
 }
 
@@ -76,7 +81,7 @@ impl Record {
             reason: Reason::Ok,
             received: 0,
             sent: 0,
-            seen: None,
+            log_context: None,
             explain: false,
         }
     }
@@ -88,33 +93,34 @@ impl Record {
         metrics.bytes_sent.add(self.sent);
     }
 
-    /// The request could not be read, at this port.
-    pub(crate) fn unread(&mut self, served: Option<&Arc<ServedPort>>) {
+    /// Prepares the logging of a request that could not be parsed.
+    pub(crate) fn unparsed(&mut self, served: Option<&Arc<ServedPort>>) {
         let logs = served.and_then(|served| served.logs.as_ref());
-        self.seen = logs.map(|logs| Box::new(Seen { capture: RequestCapture::empty(logs), cluster: None }));
+        self.log_context =
+            logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs), cluster: None }));
     }
 
-    /// Notes the head of the answer.
-    pub(crate) fn answered(&mut self, head: &ResponseHead) {
+    /// Records the response head.
+    pub(crate) fn set_response(&mut self, head: &ResponseHead) {
         self.status = head.status();
-        if let Some(seen) = &mut self.seen {
-            seen.capture.response(head);
+        if let Some(log_context) = &mut self.log_context {
+            log_context.capture.response(head);
         }
     }
 
-    /// Its trace, where requests have one.
+    /// The request's trace, if the port has tracing.
     pub(crate) fn trace(&mut self) -> Option<&mut Trace> {
-        self.seen.as_mut()?.capture.trace.as_mut()
+        self.log_context.as_mut()?.capture.trace.as_mut()
     }
 
-    /// Writes its lines into the access logs, and tells its spans.
+    /// Writes the access log lines and queues the spans.
     pub(crate) fn log(&self, worker: &Worker) {
         if let Some(log) = &worker.shared.access_log {
             log.write(&self.entry());
         }
-        if let Some(seen) = &self.seen {
+        if let Some(log_context) = &self.log_context {
             with_exporter(worker, |exporter| {
-                worker.shared.logs.write(&self.entry(), &seen.capture, exporter)
+                worker.shared.logs.write(&self.entry(), &log_context.capture, exporter)
             });
         }
     }
@@ -129,7 +135,11 @@ impl Record {
             listener: self.listener.as_deref(),
             route: self.rule.as_ref().map(|entry| &entry.route().origin),
             rule: self.rule.as_ref().map(|entry| &entry.rule().id),
-            cluster: self.seen.as_ref().and_then(|seen| seen.cluster.as_ref()).map(|cluster| &cluster.key),
+            cluster: self
+                .log_context
+                .as_ref()
+                .and_then(|log_context| log_context.cluster.as_ref())
+                .map(|cluster| &cluster.key),
             endpoint: self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str()),
             attempts: self.attempts,
             status: self.status,
@@ -139,9 +149,9 @@ impl Record {
         }
     }
 
-    /// Whether lines are to be written about it.
+    /// Whether the request will be logged or traced.
     pub(crate) fn is_logged(&self) -> bool {
-        self.summary.is_some() || self.seen.is_some()
+        self.summary.is_some() || self.log_context.is_some()
     }
 
     fn listener(&self) -> String {
@@ -160,8 +170,8 @@ impl Record {
         self.endpoint.as_ref().map_or("-", |endpoint| &endpoint.target.label)
     }
 
-    /// How the request was handled, as the debug header says it.
-    pub(crate) fn explanation(&self) -> String {
+    /// The value of the debug header.
+    pub(crate) fn debug_header(&self) -> String {
         let rule = self.rule().map_or_else(|| "-".to_owned(), |rule| rule.to_string());
         let id = String::from_utf8_lossy(&self.request_id);
         let (endpoint, attempts, reason) = (self.endpoint(), self.attempts, self.reason.as_str());

@@ -1,4 +1,4 @@
-//! What is known of a connection or flow below HTTP when it ends: the one source of its metrics and its log line.
+//! The record of an L4 connection or UDP flow: the single source of its metrics and log lines.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -13,13 +13,13 @@ use crate::reason::Reason;
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
-/// A connection or flow under way.
+/// A connection or flow in progress.
 pub(crate) struct SessionRecord {
     pub(crate) started: Instant,
     pub(crate) protocol: L4Protocol,
     pub(crate) client: SocketAddr,
     pub(crate) listener: Arc<Listener>,
-    /// What the client asked for in its TLS handshake.
+    /// The SNI name.
     pub(crate) server_name: Option<String>,
     pub(crate) route: Option<Arc<L4Route>>,
     pub(crate) cluster: Option<Arc<Cluster>>,
@@ -28,7 +28,7 @@ pub(crate) struct SessionRecord {
     pub(crate) reason: Reason,
     /// Bytes from the client.
     pub(crate) received: u64,
-    /// Bytes to it.
+    /// Bytes to the client.
     pub(crate) sent: u64,
 }
 
@@ -50,7 +50,7 @@ impl SessionRecord {
         }
     }
 
-    /// Counts and logs what has ended.
+    /// Counts and logs the finished session.
     pub(crate) fn end(&self, worker: &Worker) {
         worker.metrics.session(self.protocol, self.reason, self.received, self.sent);
         if let Some(log) = &worker.shared.access_log {
@@ -61,7 +61,7 @@ impl SessionRecord {
         }
     }
 
-    /// Logs a failure, if the reason lies with the backend.
+    /// Logs a failure, if the backend caused it.
     pub(crate) fn log_failure(&self, reason: Reason, worker: &Worker) {
         if let Some(cluster) = &self.cluster {
             let target = self.endpoint.as_ref().map(|endpoint| &*endpoint.target);

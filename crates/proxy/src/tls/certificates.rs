@@ -32,7 +32,8 @@ impl Certificates {
 }
 
 impl ResolvesServerCert for Certificates {
-    /// One that names the host, then one whose key the client can verify, then the first.
+    /// Prefers a certificate that matches the host and that the client can verify, then any that it can verify,
+    /// then the first.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
         let fits = |one: &&Presented| one.names.iter().any(|name| name.matches(host));
@@ -72,7 +73,7 @@ impl fmt::Debug for Restricted {
     }
 }
 
-/// As rustls names a scheme.
+/// The rustls equivalent of a scheme.
 pub(crate) fn scheme_of(scheme: ModelScheme) -> SignatureScheme {
     use ModelScheme as From;
     use SignatureScheme as To;

@@ -1,4 +1,4 @@
-//! Client certificates: whom a guarded listener lets in.
+//! Client certificate validation (mTLS).
 
 use std::sync::Arc;
 
@@ -12,20 +12,23 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 
 use super::schemes::Schemes;
 
-/// Whom a listener lets in.
+/// A listener's validation of client certificates.
 #[derive(Clone, Debug)]
-pub(crate) struct Guard(Arc<Verifier>);
+pub(crate) struct ClientValidator(Arc<Verifier>);
 
 #[derive(Debug)]
 struct Verifier {
     validation: Arc<ClientValidation>,
-    /// Nothing if none of the given certificates may vouch for others.
+    /// `None` if no configured certificate is a CA.
     chain: Option<Arc<dyn ClientCertVerifier>>,
     schemes: Schemes,
 }
 
-impl Guard {
-    pub(super) fn new(validation: &Arc<ClientValidation>, options: &TlsOptions) -> Result<Guard, Error> {
+impl ClientValidator {
+    pub(super) fn new(
+        validation: &Arc<ClientValidation>,
+        options: &TlsOptions,
+    ) -> Result<ClientValidator, Error> {
         let roots = Arc::clone(validation.authorities.roots());
         let chain = if roots.is_empty() {
             None
@@ -34,20 +37,20 @@ impl Guard {
             Some(builder.build().map_err(|error| Error::General(error.to_string()))?)
         };
         let (validation, schemes) = (Arc::clone(validation), Schemes::new(options));
-        Ok(Guard(Arc::new(Verifier { validation, chain, schemes })))
+        Ok(ClientValidator(Arc::new(Verifier { validation, chain, schemes })))
     }
 
-    /// As rustls asks for it.
+    /// The verifier for rustls.
     pub(super) fn verifier(&self) -> Arc<dyn ClientCertVerifier> {
         Arc::clone(&self.0) as _
     }
 
-    /// Whether nobody gets in without a certificate of the authorities.
+    /// Whether a valid client certificate is required.
     pub(super) fn is_strict(&self) -> bool {
         self.0.validation.mode == ClientMode::AllowValidOnly
     }
 
-    /// Whether a chain, leaf first, is one of the authorities', now.
+    /// Whether a chain, leaf first, is currently valid and issued by a trusted CA.
     pub(super) fn verifies(&self, chain: &[CertificateDer<'_>]) -> bool {
         let Some((leaf, intermediates)) = chain.split_first() else { return false };
         self.0.verify_chain(leaf, intermediates, UnixTime::now()).is_ok()
@@ -73,7 +76,8 @@ impl ClientCertVerifier for Verifier {
         self.validation.mode == ClientMode::AllowValidOnly
     }
 
-    /// Where any certificate is taken, none is hinted at: clients would hold back those of other authorities.
+    /// Sends no CA names when any certificate is accepted, because clients would withhold certificates of other
+    /// CAs.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         match (&self.chain, self.validation.mode) {
             (Some(chain), ClientMode::AllowValidOnly) => chain.root_hint_subjects(),

@@ -1,4 +1,4 @@
-//! A listener's TLS settings, as rustls takes them.
+//! A listener's TLS settings, converted for rustls.
 
 use std::sync::Arc;
 
@@ -11,24 +11,24 @@ use rustls::server::{ClientHello, NoClientAuth, NoServerSessionStorage, Produces
 use rustls::{NamedGroup, SupportedCipherSuite, SupportedProtocolVersion};
 use rustls_pki_types::CertificateDer;
 
-use super::admission::Admission;
 use super::certificates::Certificates;
-use super::clients::Guard;
+use super::client_auth::ClientAuth;
+use super::clients::ClientValidator;
 use crate::reason::Reason;
 
 /// The application protocol of HTTP/3 (RFC 9114 §3.1).
 const HTTP3: &[u8] = b"h3";
 
-/// How a listener ends TLS, over TCP or within QUIC.
+/// How a listener terminates TLS, over TCP or QUIC.
 #[derive(Debug)]
 pub(crate) struct TlsListener {
-    /// One for each group, in order of preference. rustls chooses by the client's order, so each config has one
-    /// group, and the config is chosen when the client's groups are known.
+    /// One configuration per key exchange group, in our order of preference. rustls follows the client's order, so
+    /// each has a single group and we select among them.
     by_group: Vec<(NamedGroup, Arc<ServerConfig>)>,
-    /// The only application protocol, if there is just one: clients that name none are held to it.
+    /// The ALPN protocol, if the listener has only one. It also applies to clients that offer none.
     pub(crate) only: Option<Alpn>,
-    /// Whom it lets in; nothing is everybody.
-    pub(super) guard: Option<Guard>,
+    /// Client certificate validation; `None` accepts everyone.
+    pub(super) validator: Option<ClientValidator>,
 }
 
 impl TlsListener {
@@ -38,11 +38,15 @@ impl TlsListener {
         tickets: &Arc<dyn ProducesTickets>,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
-        let guard =
-            server.clients.as_ref().map(|clients| Guard::new(clients, &server.options)).transpose()?;
+        let validator = server
+            .clients
+            .as_ref()
+            .map(|clients| ClientValidator::new(clients, &server.options))
+            .transpose()?;
         let by_group = server.options.curves.iter().map(|curve| {
             let group = group_of(*curve);
-            let config = config(&server.options, transport, group, &certificates, guard.as_ref(), tickets);
+            let config =
+                config(&server.options, transport, group, &certificates, validator.as_ref(), tickets);
             config.map(|config| (group.name(), config))
         });
         let only = match *server.options.alpn.as_slice() {
@@ -50,20 +54,20 @@ impl TlsListener {
             _ => None,
         };
         let by_group = by_group.collect::<Result<_, _>>()?;
-        Ok(TlsListener { by_group, only, guard })
+        Ok(TlsListener { by_group, only, validator })
     }
 
-    /// How a client got in over QUIC, by the chain that it showed, if the listener is guarded. Whether its session was
-    /// resumed is not told there, so that the chain is verified again.
+    /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is
+    /// always verified again.
     pub(crate) fn admit(
         &self,
         id: &ListenerId,
         chain: &[CertificateDer<'_>],
-    ) -> Option<Result<Admission, Reason>> {
-        self.guard.as_ref().map(|guard| Admission::new(id, guard, chain, false))
+    ) -> Option<Result<ClientAuth, Reason>> {
+        self.validator.as_ref().map(|validator| ClientAuth::new(id, validator, chain, false))
     }
 
-    /// The config with the most preferred group that the client knows.
+    /// The configuration with the most preferred group that the client supports.
     pub(super) fn config(&self, hello: &ClientHello<'_>) -> Option<&Arc<ServerConfig>> {
         let known =
             |(group, _): &&(NamedGroup, _)| hello.named_groups().is_none_or(|groups| groups.contains(group));
@@ -76,7 +80,7 @@ fn config(
     transport: Transport,
     group: &'static dyn SupportedKxGroup,
     certificates: &Arc<Certificates>,
-    guard: Option<&Guard>,
+    validator: Option<&ClientValidator>,
     tickets: &Arc<dyn ProducesTickets>,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
     let provider =
@@ -84,16 +88,18 @@ fn config(
     let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(match transport {
             Transport::Tcp => versions(options),
-            Transport::Udp => &ONLY_13, // QUIC knows no other (RFC 9001 §4.2)
+            Transport::Udp => &ONLY_13, // QUIC requires TLS 1.3 (RFC 9001 §4.2)
         })?
-        .with_client_cert_verifier(guard.map_or_else(|| Arc::new(NoClientAuth) as _, Guard::verifier))
+        .with_client_cert_verifier(
+            validator.map_or_else(|| Arc::new(NoClientAuth) as _, ClientValidator::verifier),
+        )
         .with_cert_resolver(Arc::clone(certificates) as _);
     config.ignore_client_order = true;
     config.alpn_protocols = match transport {
         Transport::Tcp => options.alpn.iter().map(|alpn| alpn.as_str().into()).collect(),
-        Transport::Udp => vec![HTTP3.to_vec()], // the options are about TLS alone
+        Transport::Udp => vec![HTTP3.to_vec()], // the ALPN option applies only to TCP
     };
-    config.max_early_data_size = 0; // what is sent before the handshake can be sent again by anybody
+    config.max_early_data_size = 0; // 0-RTT data can be replayed
     config.ticketer = Arc::clone(tickets);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(Arc::new(config))
@@ -112,7 +118,7 @@ pub(crate) fn versions(options: &TlsOptions) -> &'static [&'static SupportedProt
     }
 }
 
-/// Every suite of TLS 1.3, which the options do not touch, and those of TLS 1.2 that they name.
+/// All TLS 1.3 suites, which are not configurable, and the configured TLS 1.2 suites.
 pub(crate) fn suites(options: &TlsOptions) -> Vec<SupportedCipherSuite> {
     let tls13 = [
         cipher_suite::TLS13_AES_128_GCM_SHA256,
@@ -135,7 +141,7 @@ fn suite_of(suite: CipherSuite) -> SupportedCipherSuite {
     }
 }
 
-/// As rustls names a group.
+/// The rustls equivalent of a group.
 pub(crate) fn group_of(curve: Curve) -> &'static dyn SupportedKxGroup {
     match curve {
         Curve::X25519MlKem768 => kx_group::X25519MLKEM768,

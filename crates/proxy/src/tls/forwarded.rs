@@ -1,4 +1,4 @@
-//! What backends are told of a client's certificate.
+//! The `x-forwarded-client-cert` header.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
     let mut text = String::from("Hash=");
     for byte in Sha256::digest(leaf) {
-        let _ = write!(text, "{byte:02x}"); // a String takes everything
+        let _ = write!(text, "{byte:02x}"); // writing to a String does not fail
     }
     let Ok((_, parsed)) = X509Certificate::from_der(leaf) else { return text.into_bytes() };
     let _ = write!(text, ";Subject=\"{}\"", escaped(&parsed.subject().to_string()));
@@ -30,7 +30,8 @@ pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// Quotes and backslashes are escaped; what is no visible ASCII is percent-encoded, as a field's value has to be.
+/// Escapes quotes and backslashes, and percent-encodes bytes outside printable ASCII to keep the header value
+/// valid.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {

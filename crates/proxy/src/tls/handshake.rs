@@ -9,44 +9,44 @@ use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 
-use super::admission::Admission;
+use super::client_auth::ClientAuth;
 use super::config::TlsListener;
 use super::sessions::TlsPort;
 use crate::reason::Reason;
-use crate::stream::{Clear, Tls};
+use crate::stream::{Plaintext, Tls};
 
 /// A connection after its handshake.
 pub(crate) struct Established {
     pub(crate) stream: Box<Tls>,
-    /// The listener that the server name chose; requests for another one's hosts are misdirected.
+    /// The listener that SNI selected. Requests for another listener's hosts are misdirected.
     pub(crate) listener: Arc<Listener>,
-    /// The protocol to speak; none if the client named none and the listener leaves it open.
+    /// The negotiated protocol. `None` if the client offered none and the listener allows several.
     pub(crate) alpn: Option<Alpn>,
-    /// The server name, where it is logged.
+    /// The SNI name, if the listener has access logs.
     pub(crate) server_name: Option<Arc<str>>,
-    /// How the client got in, if the listener is guarded.
-    pub(crate) admission: Option<Admission>,
+    /// The client's authentication, if the listener has mTLS.
+    pub(crate) client_auth: Option<ClientAuth>,
 }
 
-/// Ends TLS on a connection. On an error the connection is to be dropped: for a server name that no listener takes
-/// nothing has been written, not even an alert, so that a scan learns nothing.
+/// Terminates TLS. On error the caller drops the connection. For an unknown server name not even an alert is sent,
+/// so that a scanner learns nothing.
 pub(crate) async fn accept<R>(
     table: &PortTable<R>,
     port: &TlsPort,
-    stream: Clear,
+    stream: Plaintext,
 ) -> Result<Established, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(|_| Reason::TlsHandshake)?;
-    let Chosen { listener, tls, config } = choose(table, port, &start.client_hello())?;
+    let Selection { listener, tls, config } = choose(table, port, &start.client_hello())?;
     let stream = start.into_stream(config).await.map_err(|error| reason(&error))?;
     let session = stream.get_ref().1;
-    let (guard, only) = (tls.guard.as_ref(), tls.only);
-    let admission = guard.map(|guard| {
+    let (validator, only) = (tls.validator.as_ref(), tls.only);
+    let client_auth = validator.map(|validator| {
         let chain = session.peer_certificates().unwrap_or_default();
         let fresh = session.handshake_kind() != Some(HandshakeKind::Resumed);
-        Admission::new(&listener.id, guard, chain, fresh)
+        ClientAuth::new(&listener.id, validator, chain, fresh)
     });
-    let admission = admission.transpose()?;
+    let client_auth = client_auth.transpose()?;
     let alpn = match session.alpn_protocol() {
         Some(b"h2") => Some(Alpn::H2),
         Some(_) => Some(Alpn::Http11),
@@ -54,33 +54,32 @@ pub(crate) async fn accept<R>(
     };
     let is_logged = !listener.access_logs.is_empty();
     let server_name = session.server_name().filter(|_| is_logged).map(Arc::from);
-    Ok(Established { stream: Box::new(stream), listener, alpn, server_name, admission })
+    Ok(Established { stream: Box::new(stream), listener, alpn, server_name, client_auth })
 }
 
-/// What a client is for, by what it says first.
+/// The listener and settings that a ClientHello selects.
 #[derive(Clone)]
-pub(crate) struct Chosen {
+pub(crate) struct Selection {
     pub(crate) listener: Arc<Listener>,
     pub(crate) tls: Arc<TlsListener>,
-    /// The listener's settings for the group on which client and listener agree.
+    /// The listener's configuration for the negotiated group.
     pub(crate) config: Arc<ServerConfig>,
 }
 
-/// The listener for which a client asks, over TCP or QUIC, and its settings.
+/// Selects the listener and its settings by SNI, for TCP or QUIC.
 ///
-/// # Errors
-/// When no listener takes the server name, or the one that does cannot serve it.
+/// If no listener matches the server name, or the one that does has no usable certificate.
 pub(crate) fn choose<R>(
     table: &PortTable<R>,
     port: &TlsPort,
     hello: &ClientHello<'_>,
-) -> Result<Chosen, Reason> {
+) -> Result<Selection, Reason> {
     let name = hello.server_name().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
     let listener = table.listener_for_sni(name.as_deref()).ok_or(Reason::UnknownServerName)?;
     let listener = Arc::clone(listener.listener());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?);
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
-    Ok(Chosen { listener, tls, config })
+    Ok(Selection { listener, tls, config })
 }
 
 fn reason(error: &io::Error) -> Reason {

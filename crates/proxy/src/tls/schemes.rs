@@ -1,4 +1,4 @@
-//! How peers may sign.
+//! The signature schemes that peers may use.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use rustls_pki_types::CertificateDer;
 
 use super::certificates::scheme_of;
 
-/// The schemes that a peer is offered to sign its handshake with. rustls takes whatever it can verify; the settings
-/// may say less.
+/// The handshake signature schemes offered to a peer. rustls accepts any that it can verify, so a narrower list is
+/// enforced here.
 #[derive(Clone, Debug)]
 pub(crate) struct Schemes {
     offered: Arc<[SignatureScheme]>,
@@ -31,7 +31,7 @@ impl Schemes {
         self.offered.to_vec()
     }
 
-    /// What certificates may be signed with.
+    /// The algorithms allowed in certificate signatures.
     pub(crate) fn algorithms(&self) -> WebPkiSupportedAlgorithms {
         self.algorithms
     }

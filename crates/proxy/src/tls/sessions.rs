@@ -1,9 +1,9 @@
-//! Where sessions may be resumed: at the address, port and listener where they began, under the same options and for
-//! the same clients.
+//! The TLS state of a port's listeners. A session resumes only on the address, port and listener where it began,
+//! with the same options and client validation.
 //!
-//! A ticket that passed between listeners would pass whatever guards one of them. Ticket keys are therefore each
-//! listener's own at each address, shared by the workers, kept across configurations, and lost with the listener or
-//! with a change of its options or of whom it lets in.
+//! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
+//! keys per address. They are shared by workers and kept across configurations, until the listener is removed or
+//! its options or client validation change.
 
 use std::sync::Arc;
 
@@ -14,45 +14,45 @@ use rustls::server::ProducesTickets;
 
 use super::config::TlsListener;
 
-/// For how long a client may remember that a listener serves HTTP/3, in seconds: a day, as other servers have it.
+/// The `Alt-Svc` max age, in seconds: one day, like other servers.
 const ALT_SVC_AGE: u32 = 86_400;
 
 /// The TLS listeners of one address and port.
 #[derive(Default)]
 pub(crate) struct TlsPort(ByListener<Prepared>);
 
-/// A listener as it was when its TLS was set up.
+/// A listener's prepared TLS state.
 struct Prepared {
     server: Option<Arc<TlsServer>>,
     tls: Option<Arc<TlsListener>>,
     keys: Option<Arc<dyn ProducesTickets>>,
-    /// What answers say of HTTP/3, where the listener serves it beside this.
+    /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
 }
 
 impl TlsPort {
-    /// How a listener ends TLS; none if it has no usable certificate.
+    /// A listener's TLS settings. `None` if it has no usable certificate.
     pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<TlsListener>> {
         self.0.get(id).and_then(|prepared| prepared.tls.as_ref())
     }
 
-    /// What answers say of HTTP/3, where a listener serves it beside this (RFC 7838 §3).
+    /// The `Alt-Svc` value, if the listener also serves HTTP/3 (RFC 7838 §3).
     pub(crate) fn alt_svc(&self, id: &ListenerId) -> Option<&[u8]> {
         self.0.get(id)?.alt_svc.as_deref()
     }
 
-    /// A listener of the port that speaks TLS, if there is one of this name; within, nothing if its handshakes fail.
+    /// The outer `None` means no such TLS listener, the inner one that its handshakes fail.
     pub(super) fn get(&self, id: &ListenerId) -> Option<Option<&TlsListener>> {
         self.0.get(id).map(|prepared| prepared.tls.as_deref())
     }
 
-    /// Whether no listener of the port speaks TLS.
+    /// Whether the port has no listener that terminates TLS.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The next version: listeners whose TLS did not change are shared with this one, and the keys of those that are gone
-    /// are forgotten.
+    /// Applies changes. Listeners with unchanged TLS are shared with the previous version; the keys of removed ones
+    /// are dropped.
     pub(crate) fn update(
         &self,
         changes: &[ListenerChange],
@@ -63,7 +63,7 @@ impl TlsPort {
         for change in changes {
             let Some(id) = change.id() else { continue };
             let ending =
-                change.new.as_ref().and_then(|new| Some((new, ending_tls(&new.protocol, transport)?)));
+                change.new.as_ref().and_then(|new| Some((new, tls_settings(&new.protocol, transport)?)));
             let Some((listener, server)) = ending else {
                 next.set(id, None);
                 continue;
@@ -82,15 +82,15 @@ impl TlsPort {
     }
 }
 
-/// What answers over TCP say of a listener for HTTP/3: where it is, in the words of RFC 7838 §3.
+/// The `Alt-Svc` value that TCP responses of an HTTP/3 listener carry (RFC 7838 §3).
 fn alt_svc(listener: &Listener, transport: Transport, port_offset: u16) -> Option<Box<[u8]>> {
     let is_beside = transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
     let port = listener.port.checked_add(port_offset).filter(|_| is_beside)?;
     Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 
-/// What a listener ends TLS with over a transport, if it does.
-fn ending_tls(protocol: &ListenerProtocol, transport: Transport) -> Option<&Option<Arc<TlsServer>>> {
+/// The listener's TLS settings, if it terminates TLS on this transport.
+fn tls_settings(protocol: &ListenerProtocol, transport: Transport) -> Option<&Option<Arc<TlsServer>>> {
     match (protocol, transport) {
         (ListenerProtocol::Http3(server), _)
         | (ListenerProtocol::Https(server) | ListenerProtocol::TlsTerminate(server, _), Transport::Tcp) => {
@@ -100,7 +100,7 @@ fn ending_tls(protocol: &ListenerProtocol, transport: Transport) -> Option<&Opti
     }
 }
 
-/// Sets a listener's TLS up, with the ticket keys it had under the same options and for the same clients.
+/// Builds a listener's TLS settings. It keeps the ticket keys if the options and client validation are unchanged.
 fn prepare(
     id: &ListenerId,
     server: &TlsServer,

@@ -1,7 +1,7 @@
-//! From one socket to another within the kernel (`splice(2)`), which spares both copies.
+//! Zero-copy relaying between sockets with `splice(2)`.
 //!
-//! A worker has one pipe for all its tunnels, and it is empty between their turns: what a sink does not take at once is read
-//! into the tunnel's buffer. So a tunnel costs no further descriptors.
+//! All tunnels of a worker share one pipe, so a tunnel needs no extra descriptors. The pipe is empty between calls:
+//! whatever the sink does not accept at once is read into the tunnel's buffer.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -12,33 +12,38 @@ use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
 use tokio::net::TcpStream;
 
-use super::Broken;
+use super::BrokenEnd;
 use crate::buffers::{BULK, InBuf};
 
-/// A worker's pipe, made when it is first needed.
+/// A worker's pipe, created on first use.
 #[derive(Default)]
 pub(crate) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
 impl Splicer {
-    /// Moves up to [`BULK`] bytes; gives how many it took from the source, of which `rest` has those that the sink did not take.
-    /// Whether a source that gives nothing has ended is for an ordinary read to find out.
-    pub(super) fn pass(&self, from: &TcpStream, to: &TcpStream, rest: &mut InBuf) -> Result<usize, Broken> {
+    /// Moves up to [`BULK`] bytes and returns how many were taken from the source. Those that the sink did not
+    /// accept go into `rest`. If it returns 0, an ordinary read must check for end of stream.
+    pub(super) fn pass(
+        &self,
+        from: &TcpStream,
+        to: &TcpStream,
+        rest: &mut InBuf,
+    ) -> Result<usize, BrokenEnd> {
         let Some((exit, entry)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
         let taken =
-            moved(splice(from, None, &entry, None, BULK, SpliceFlags::NONBLOCK)).ok_or(Broken::Source)?;
+            moved(splice(from, None, &entry, None, BULK, SpliceFlags::NONBLOCK)).ok_or(BrokenEnd::Source)?;
         let given = match taken {
             0 => 0,
-            _ => moved(splice(&exit, None, to, None, taken, SpliceFlags::NONBLOCK)).ok_or(Broken::Sink)?,
+            _ => moved(splice(&exit, None, to, None, taken, SpliceFlags::NONBLOCK)).ok_or(BrokenEnd::Sink)?,
         };
         if given < taken {
-            rest.fill_from(&exit, taken - given).map_err(|_| Broken::Source)?;
+            rest.fill_from(&exit, taken - given).map_err(|_| BrokenEnd::Source)?;
         }
-        self.0.set(Some((exit, entry))); // only an empty one is used again
+        self.0.set(Some((exit, entry))); // only an empty pipe is reused
         Ok(taken)
     }
 }
 
-/// None if the connection has broken. Sandboxes that lack the call, or forbid it, move nothing.
+/// `None` if the connection is broken. In sandboxes that lack or forbid `splice`, nothing is moved.
 fn moved(spliced: Result<usize, Errno>) -> Option<usize> {
     match spliced {
         Err(Errno::AGAIN | Errno::INTR | Errno::INVAL | Errno::NOSYS | Errno::PERM) => Some(0),
@@ -48,7 +53,7 @@ fn moved(spliced: Result<usize, Errno>) -> Option<usize> {
 
 fn open() -> io::Result<(File, OwnedFd)> {
     let (exit, entry) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
-    // It holds fragments, which may be smaller than pages. A smaller pipe works too.
+    // The pipe holds fragments that may be smaller than a page. A smaller pipe works too.
     let _ = fcntl_setpipe_size(&entry, 2 * BULK);
     Ok((exit.into(), entry))
 }

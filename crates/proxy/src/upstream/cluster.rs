@@ -1,4 +1,4 @@
-//! A backend's endpoints, which change in place under the rules that lead to them.
+//! Clusters. Their endpoints are updated in place, without recompiling the rules that use them.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,16 +16,16 @@ use super::health::{EndpointSet, Health};
 use super::tls::TlsClient;
 use crate::reason::Reason;
 
-/// A backend as it is spoken to, shared by all rules that lead to it.
+/// A backend with its protocol and TLS settings, shared by all rules that use it.
 pub(crate) struct Cluster {
     pub(crate) key: ClusterKey,
-    /// Never the same for two clusters of a process.
+    /// Unique within the process.
     pub(crate) id: u64,
-    /// Counts the changes of `targets`.
+    /// Incremented when `targets` changes.
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
     pub(super) failures: FailureLog,
-    /// Told when the last rule or request lets go of it, so that nobody has to look at all clusters to find out.
+    /// Notified on drop, so that unused clusters are found without a scan.
     dropped: Sender<EndpointsKey>,
 }
 
@@ -38,9 +38,9 @@ impl Drop for Cluster {
 /// The targets of a cluster.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterTargets {
-    /// They take requests.
+    /// The endpoints that take requests.
     pub(crate) used: Vec<Arc<Target>>,
-    /// They take none, but keep what they have: they are ending, or others are nearer.
+    /// Endpoints that take no new requests but keep their sessions: they are terminating, or others are closer.
     pub(crate) kept: Vec<Arc<Target>>,
     /// The cluster's hash policy, prepared for `used`.
     pub(super) hash: Option<Arc<ConsistentHash>>,
@@ -57,18 +57,18 @@ impl ClusterTargets {
     }
 }
 
-/// Where requests to an endpoint go, and all that makes a connection to it different from others.
+/// An endpoint together with everything that distinguishes connections to it.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) address: EndpointAddress,
     pub(crate) protocol: UpstreamProtocol,
     /// The address, for logs.
     pub(crate) label: String,
-    /// What is known of the endpoint, by whatever protocol it is spoken to.
+    /// The endpoint's health, shared across protocols.
     pub(crate) health: Arc<Health>,
-    /// Never the same for two targets of a process: connections are pooled by it.
+    /// Unique within the process. It is the key of the connection pool.
     pub(crate) id: u64,
-    /// How TLS is spoken to it; nothing is in clear.
+    /// `None` is plaintext.
     pub(super) tls: Option<Arc<TlsClient>>,
     /// Why the last connect failed, for the log.
     connect_error: ArcSwapOption<(Reason, String)>,
@@ -91,12 +91,12 @@ impl Target {
         }
     }
 
-    /// Whether it is spoken to over TLS.
+    /// Whether connections use TLS.
     pub(crate) fn is_secure(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Keeps what the system or TLS said of a failed connect, which a reason code is too short for.
+    /// Stores the system or TLS error of a failed connect, which has more detail than the reason code.
     pub(super) fn note_connect_error(&self, reason: Reason, cause: String) {
         self.connect_error.store(Some(Arc::new((reason, cause))));
     }
@@ -138,7 +138,7 @@ impl Cluster {
         self.targets.load_full()
     }
 
-    /// Whether a target is still one of this cluster's, though others may take the requests to come.
+    /// Whether a target still belongs to this cluster, even if it takes no new requests.
     pub(crate) fn knows(&self, target: u64) -> bool {
         let targets = self.targets.load();
         targets.used.iter().chain(&targets.kept).any(|known| known.id == target)
@@ -151,11 +151,11 @@ impl fmt::Debug for Cluster {
     }
 }
 
-/// The targets in use: an endpoint that stays keeps its connections.
+/// Interns targets, so that an endpoint keeps its connections across updates.
 #[derive(Default)]
 pub(crate) struct Targets {
     known: HashMap<TargetKey, Weak<Target>, foldhash::fast::RandomState>,
-    /// How many the last sweep has left. The next is due at twice as many, so that each new target pays for two looks.
+    /// The number of entries after the last sweep. The next is due at twice as many, for amortized constant cost.
     swept: usize,
 }
 
@@ -196,7 +196,7 @@ impl Targets {
         target
     }
 
-    /// Forgets those out of use.
+    /// Removes unused targets.
     fn sweep(&mut self) {
         self.known.retain(|_, target| target.strong_count() > 0);
         self.swept = self.known.len();

@@ -9,29 +9,29 @@ use tokio::net::{TcpStream, UdpSocket, UnixStream};
 use super::cluster::Target;
 use super::connection::UpstreamStream;
 use super::dns::Dns;
-use super::pool::Wish;
+use super::pool::ProtocolRequirement;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 
-/// Where no backend can be.
+/// The addresses that backends may not have.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Forbidden {
-    /// The admin endpoint, which tells more than a client may know.
+pub(crate) struct AddressPolicy {
+    /// The admin endpoint, which clients must not reach.
     pub(crate) admin: Option<SocketAddr>,
-    /// What else is out of bounds. Resolution drops such endpoints; what names resolve to is known here alone.
+    /// The allowed networks. Resolution drops endpoints outside them, but DNS results can only be checked here.
     pub(crate) scope: UpstreamScope,
 }
 
-impl Forbidden {
-    /// Whether a connection has to be looked at, once it is there.
-    fn may_be(&self, address: SocketAddr) -> bool {
+impl AddressPolicy {
+    /// Whether a connection to this address must be checked once it is established.
+    fn needs_check(&self, address: SocketAddr) -> bool {
         self.admin.is_some_and(|admin| admin.port() == address.port())
     }
 
-    /// Whether a connection to `peer` from `local` leads there, under whatever name: a host that connects to an
-    /// address of its own does so from that address.
-    pub(crate) fn is(&self, peer: SocketAddr, local: SocketAddr) -> bool {
+    /// Whether a connection from `local` to `peer` reaches the admin endpoint under any of the host's addresses. A
+    /// host that connects to one of its own addresses uses it as the source too.
+    pub(crate) fn is_admin(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         let Some(admin) = self.admin else { return false };
         let (peer_ip, local_ip) = (peer.ip().to_canonical(), local.ip().to_canonical());
         let ours = peer_ip.is_loopback() || peer_ip == local_ip || peer_ip == admin.ip().to_canonical();
@@ -39,11 +39,11 @@ impl Forbidden {
     }
 }
 
-/// Why there is no connection.
+/// A failure to connect.
 #[derive(Debug)]
 pub(super) struct ConnectError {
     pub(super) reason: Reason,
-    /// Where it says more than the reason.
+    /// The underlying error, if it adds detail to the reason.
     pub(super) cause: Option<io::Error>,
 }
 
@@ -63,12 +63,12 @@ impl From<io::Error> for ConnectError {
     }
 }
 
-/// A new connection to an endpoint, which speaks TLS already where it has to.
+/// Connects to an endpoint, including the TLS handshake if it needs one.
 pub(crate) async fn connect(
     target: &Target,
-    wish: Wish,
+    requirement: ProtocolRequirement,
     dns: &Dns,
-    forbidden: &Forbidden,
+    policy: &AddressPolicy,
 ) -> Result<UpstreamStream, ProxyError> {
     let noted = |error: ConnectError| {
         if let Some(cause) = error.cause {
@@ -76,25 +76,29 @@ pub(crate) async fn connect(
         }
         failed(error.reason)
     };
-    let socket = socket(&target.address, dns, forbidden).await.map_err(noted)?;
-    let Some(tls) = &target.tls else { return Ok(UpstreamStream::Clear(socket)) };
-    tls.connect(socket, &target.address, wish).await.map(UpstreamStream::Tls).map_err(noted)
+    let socket = socket(&target.address, dns, policy).await.map_err(noted)?;
+    let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
+    tls.connect(socket, &target.address, requirement).await.map(UpstreamStream::Tls).map_err(noted)
 }
 
-async fn socket(address: &EndpointAddress, dns: &Dns, forbidden: &Forbidden) -> Result<Socket, ConnectError> {
+async fn socket(
+    address: &EndpointAddress,
+    dns: &Dns,
+    policy: &AddressPolicy,
+) -> Result<Socket, ConnectError> {
     match address {
-        EndpointAddress::Socket(address) => tcp(*address, forbidden).await,
+        EndpointAddress::Socket(address) => tcp(*address, policy).await,
         EndpointAddress::Name { hostname, port } => {
             let mut result = Err(Reason::ResolveFailed.into());
             for ip in dns.resolve(hostname.as_str()).await {
-                result = tcp(SocketAddr::new(ip, *port), forbidden).await;
+                result = tcp(SocketAddr::new(ip, *port), policy).await;
                 if result.is_ok() {
                     break;
                 }
             }
             result
         }
-        EndpointAddress::Unix(_) if !forbidden.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
+        EndpointAddress::Unix(_) if !policy.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
         EndpointAddress::Unix(path) => match UnixStream::connect(&**path).await {
             Ok(stream) => Ok(Socket::Unix(stream)),
             Err(error) => Err(error.into()),
@@ -102,15 +106,15 @@ async fn socket(address: &EndpointAddress, dns: &Dns, forbidden: &Forbidden) -> 
     }
 }
 
-async fn tcp(address: SocketAddr, forbidden: &Forbidden) -> Result<Socket, ConnectError> {
-    if !forbidden.scope.admits(address.ip()) {
+async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, ConnectError> {
+    if !policy.scope.admits(address.ip()) {
         return Err(Reason::EndpointForbidden.into());
     }
     let stream = TcpStream::connect(address).await?;
-    if forbidden.may_be(address) {
+    if policy.needs_check(address) {
         let local = stream.local_addr()?;
         let peer = stream.peer_addr()?;
-        if forbidden.is(peer, local) {
+        if policy.is_admin(peer, local) {
             return Err(Reason::EndpointForbidden.into());
         }
     }
@@ -118,11 +122,11 @@ async fn tcp(address: SocketAddr, forbidden: &Forbidden) -> Result<Socket, Conne
     Ok(Socket::Tcp(stream))
 }
 
-/// A socket for datagrams to an endpoint and from it alone.
+/// A UDP socket connected to an endpoint.
 pub(super) async fn datagrams(
     address: &EndpointAddress,
     dns: &Dns,
-    forbidden: &Forbidden,
+    policy: &AddressPolicy,
 ) -> Result<UdpSocket, ProxyError> {
     let to = match address {
         EndpointAddress::Socket(address) => Some(*address),
@@ -132,7 +136,7 @@ pub(super) async fn datagrams(
         EndpointAddress::Unix(_) => return Err(failed(Reason::EndpointForbidden)),
     };
     let to = to.ok_or(failed(Reason::ResolveFailed))?;
-    if !forbidden.scope.admits(to.ip()) {
+    if !policy.scope.admits(to.ip()) {
         return Err(failed(Reason::EndpointForbidden));
     }
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
@@ -156,25 +160,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_admin_address_is_known_under_every_name() {
+    fn the_admin_endpoint_is_recognized_under_every_address() {
         let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let admin = |text| Forbidden { admin: Some(at(text)), ..Forbidden::default() };
+        let admin = |text| AddressPolicy { admin: Some(at(text)), ..AddressPolicy::default() };
         let loopback = admin("127.0.0.1:9901");
-        assert!(loopback.is(at("127.0.0.1:9901"), at("127.0.0.1:40000")));
-        assert!(loopback.is(at("[::1]:9901"), at("[::1]:40000")));
-        assert!(loopback.is(at("[::ffff:127.0.0.1]:9901"), at("[::ffff:127.0.0.1]:40000")));
-        assert!(!loopback.is(at("127.0.0.1:9902"), at("127.0.0.1:40000")));
-        assert!(!loopback.is(at("10.0.0.7:9901"), at("10.0.0.5:40000")));
+        assert!(loopback.is_admin(at("127.0.0.1:9901"), at("127.0.0.1:40000")));
+        assert!(loopback.is_admin(at("[::1]:9901"), at("[::1]:40000")));
+        assert!(loopback.is_admin(at("[::ffff:127.0.0.1]:9901"), at("[::ffff:127.0.0.1]:40000")));
+        assert!(!loopback.is_admin(at("127.0.0.1:9902"), at("127.0.0.1:40000")));
+        assert!(!loopback.is_admin(at("10.0.0.7:9901"), at("10.0.0.5:40000")));
         let everywhere = admin("0.0.0.0:9901");
-        assert!(everywhere.is(at("10.0.0.5:9901"), at("10.0.0.5:40000")));
-        assert!(!Forbidden::default().is(at("127.0.0.1:9901"), at("127.0.0.1:40000")));
+        assert!(everywhere.is_admin(at("10.0.0.5:9901"), at("10.0.0.5:40000")));
+        assert!(!AddressPolicy::default().is_admin(at("127.0.0.1:9901"), at("127.0.0.1:40000")));
     }
 
     #[tokio::test]
-    async fn what_a_name_resolves_to_and_a_socket_may_be_out_of_bounds_too() {
+    async fn resolved_names_and_unix_sockets_are_checked_against_the_scope() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-        let guarded = Forbidden { scope, ..Forbidden::default() };
+        let guarded = AddressPolicy { scope, ..AddressPolicy::default() };
         let port = listener.local_addr().unwrap().port();
         let name = EndpointAddress::Name { hostname: Hostname::new("localhost").unwrap(), port };
         for address in [
@@ -185,6 +189,6 @@ mod tests {
             let refused = socket(&address, &Dns::default(), &guarded).await.err().unwrap();
             assert_eq!(refused.reason, Reason::EndpointForbidden, "{address:?}");
         }
-        assert!(socket(&name, &Dns::default(), &Forbidden::default()).await.is_ok());
+        assert!(socket(&name, &Dns::default(), &AddressPolicy::default()).await.is_ok());
     }
 }

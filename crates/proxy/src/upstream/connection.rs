@@ -11,47 +11,47 @@ use tokio::net::TcpStream;
 use super::http2::UpstreamTunnel;
 use super::socket::Socket;
 use super::tls::{self, TlsStream};
-use crate::tunnel::Side;
+use crate::tunnel::TunnelStream;
 
 /// A connection in use.
 pub(crate) struct Upstream {
     pub(crate) stream: UpstreamStream,
-    /// It has served a request before, so the endpoint may be closing it just now.
+    /// It has served a request before, so the endpoint may be about to close it.
     pub(crate) reused: bool,
     /// It belongs to one client connection, and must never be pooled.
     pub(crate) pinned: bool,
 }
 
 impl Upstream {
-    /// One that was just opened.
+    /// A newly opened connection.
     pub(super) fn new(stream: UpstreamStream) -> Upstream {
         Upstream { stream, reused: false, pinned: false }
     }
 }
 
-/// A connection, in clear or over TLS; or what stands for one.
+/// A plaintext or TLS connection, or an HTTP/2 stream that acts as one.
 #[derive(Debug)]
 pub(crate) enum UpstreamStream {
-    Clear(Socket),
+    Plaintext(Socket),
     Tls(Box<TlsStream>),
-    /// A stream of HTTP/2 that has become a tunnel. It is never pooled.
+    /// An HTTP/2 extended CONNECT stream. It is never pooled.
     Tunnel(Box<UpstreamTunnel>),
 }
 
 impl UpstreamStream {
-    /// Whether the endpoint has neither closed the connection nor sent anything, as far as the reactor has heard:
-    /// no system call. Over TLS nothing can be told so: what has come may be no more than a ticket.
+    /// Whether the reactor has seen neither data nor a close. Makes no system call. Always true for TLS, where
+    /// incoming data may be just a session ticket.
     pub(crate) fn seems_idle(&self) -> bool {
         match self {
-            UpstreamStream::Clear(socket) => socket.seems_idle(),
+            UpstreamStream::Plaintext(socket) => socket.seems_idle(),
             UpstreamStream::Tls(_) | UpstreamStream::Tunnel(_) => true,
         }
     }
 
-    /// [`seems_idle`](UpstreamStream::seems_idle), asked of the kernel.
+    /// Like [`seems_idle`](UpstreamStream::seems_idle), but checks with the kernel.
     pub(crate) fn is_idle(&mut self) -> bool {
         match self {
-            UpstreamStream::Clear(socket) => {
+            UpstreamStream::Plaintext(socket) => {
                 let received = socket.recv(&mut [0u8; 1], RecvFlags::PEEK);
                 matches!(received, Err(rustix::io::Errno::AGAIN))
             }
@@ -60,10 +60,10 @@ impl UpstreamStream {
         }
     }
 
-    /// Closes the connection with a reset, as far as its kind has one.
+    /// Closes the connection, with a reset if its transport has one.
     pub(crate) fn reset(mut self) {
         match &mut self {
-            UpstreamStream::Clear(socket) => socket.end_with_reset(),
+            UpstreamStream::Plaintext(socket) => socket.end_with_reset(),
             UpstreamStream::Tls(stream) => stream.get_ref().0.end_with_reset(),
             UpstreamStream::Tunnel(tunnel) => tunnel.stream.reset(),
         }
@@ -72,21 +72,21 @@ impl UpstreamStream {
     /// Whether the endpoint chose HTTP/2 (RFC 7301).
     pub(super) fn chose_http2(&self) -> bool {
         match self {
-            UpstreamStream::Clear(_) | UpstreamStream::Tunnel(_) => false,
+            UpstreamStream::Plaintext(_) | UpstreamStream::Tunnel(_) => false,
             UpstreamStream::Tls(stream) => stream.get_ref().1.alpn_protocol() == Some(b"h2"),
         }
     }
 
-    /// Whether what is written goes out in records, so that what a failed write has sent cannot be known.
+    /// Whether it uses TLS. If so, it is unknown how much of a failed write was sent.
     pub(crate) fn is_tls(&self) -> bool {
         matches!(self, UpstreamStream::Tls(_))
     }
 }
 
-impl Side for UpstreamStream {
-    fn bare(&self) -> Option<&TcpStream> {
+impl TunnelStream for UpstreamStream {
+    fn raw_socket(&self) -> Option<&TcpStream> {
         match self {
-            UpstreamStream::Clear(Socket::Tcp(stream)) => Some(stream),
+            UpstreamStream::Plaintext(Socket::Tcp(stream)) => Some(stream),
             _ => None,
         }
     }
@@ -95,7 +95,7 @@ impl Side for UpstreamStream {
 impl AsyncRead for UpstreamStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            UpstreamStream::Clear(socket) => Pin::new(socket).poll_read(cx, buf),
+            UpstreamStream::Plaintext(socket) => Pin::new(socket).poll_read(cx, buf),
             UpstreamStream::Tls(stream) => Pin::new(stream).poll_read(cx, buf),
             UpstreamStream::Tunnel(tunnel) => Pin::new(&mut tunnel.stream).poll_read(cx, buf),
         }
@@ -105,7 +105,7 @@ impl AsyncRead for UpstreamStream {
 impl AsyncWrite for UpstreamStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            UpstreamStream::Clear(socket) => Pin::new(socket).poll_write(cx, buf),
+            UpstreamStream::Plaintext(socket) => Pin::new(socket).poll_write(cx, buf),
             UpstreamStream::Tls(stream) => Pin::new(stream).poll_write(cx, buf),
             UpstreamStream::Tunnel(tunnel) => Pin::new(&mut tunnel.stream).poll_write(cx, buf),
         }
@@ -113,7 +113,7 @@ impl AsyncWrite for UpstreamStream {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            UpstreamStream::Clear(_) => Poll::Ready(Ok(())),
+            UpstreamStream::Plaintext(_) => Poll::Ready(Ok(())),
             UpstreamStream::Tls(stream) => Pin::new(stream).poll_flush(cx),
             UpstreamStream::Tunnel(tunnel) => Pin::new(&mut tunnel.stream).poll_flush(cx),
         }
@@ -121,7 +121,7 @@ impl AsyncWrite for UpstreamStream {
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            UpstreamStream::Clear(socket) => Pin::new(socket).poll_shutdown(cx),
+            UpstreamStream::Plaintext(socket) => Pin::new(socket).poll_shutdown(cx),
             UpstreamStream::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
             UpstreamStream::Tunnel(tunnel) => Pin::new(&mut tunnel.stream).poll_shutdown(cx),
         }

@@ -1,4 +1,4 @@
-//! Names of endpoints, resolved again when their answer's time to live ends.
+//! DNS resolution of endpoints, cached by TTL.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::IpAddr;
@@ -9,13 +9,13 @@ use hickory_resolver::{ResolverBuilder, TokioResolver};
 
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
-/// How long an answer is used after its time to live while the name does not resolve: an outage of DNS is no
-/// outage of a backend that has not moved.
-const STALE: Duration = Duration::from_secs(300);
-/// The least time between two resolutions of a name, whatever its time to live.
-const AT_LEAST: Duration = Duration::from_secs(1);
+/// How long an expired answer is still used while resolution fails, so that a DNS outage does not take down a
+/// backend that has not moved.
+const MAX_STALE: Duration = Duration::from_secs(300);
+/// The minimum time between two lookups of a name, whatever its TTL.
+const MIN_TTL: Duration = Duration::from_secs(1);
 
-/// The names that a worker has resolved.
+/// A worker's DNS cache.
 #[derive(Default)]
 pub(crate) struct Dns {
     resolver: OnceCell<Option<TokioResolver>>,
@@ -30,8 +30,8 @@ struct Answer {
 }
 
 impl Answer {
-    /// The addresses, each in its turn the first.
-    fn in_turn(&self) -> Vec<IpAddr> {
+    /// The addresses, rotated by one on each call.
+    fn rotated(&self) -> Vec<IpAddr> {
         let turn = self.turn.replace(self.turn.get().wrapping_add(1));
         let mut addresses = self.addresses.clone();
         let first = turn.checked_rem(addresses.len()).unwrap_or(0);
@@ -41,39 +41,38 @@ impl Answer {
 }
 
 impl Dns {
-    /// The addresses of a name in the order in which to try them; none if it does not resolve.
+    /// The addresses of a name, in the order to try them. Empty if it does not resolve.
     pub(crate) async fn resolve(&self, name: &str) -> Vec<IpAddr> {
         let known = self.answers.borrow().get(name).cloned();
         if let Some(answer) = known.as_ref().filter(|answer| Instant::now() < answer.valid_until) {
-            return answer.in_turn();
+            return answer.rotated();
         }
-        match self.ask(name).await {
+        match self.lookup(name).await {
             Some(answer) => {
                 let answer = Rc::new(answer);
                 self.answers.borrow_mut().insert(name.to_owned(), Rc::clone(&answer));
-                answer.in_turn()
+                answer.rotated()
             }
             None => known
-                .filter(|answer| Instant::now() < answer.valid_until + STALE)
-                .map_or_else(Vec::new, |answer| answer.in_turn()),
+                .filter(|answer| Instant::now() < answer.valid_until + MAX_STALE)
+                .map_or_else(Vec::new, |answer| answer.rotated()),
         }
     }
 
-    /// Forgets the answers that would not even serve in an outage.
+    /// Removes answers that are too old even for an outage.
     pub(crate) fn sweep(&self, now: Instant) {
-        self.answers.borrow_mut().retain(|_, answer| now < answer.valid_until + STALE);
+        self.answers.borrow_mut().retain(|_, answer| now < answer.valid_until + MAX_STALE);
     }
 
-    async fn ask(&self, name: &str) -> Option<Answer> {
+    async fn lookup(&self, name: &str) -> Option<Answer> {
         let resolver = self.resolver.get_or_init(|| {
             let built = TokioResolver::builder_tokio().and_then(ResolverBuilder::build);
-            built.inspect_err(|error| tracing::error!(%error, "names of endpoints cannot be resolved")).ok()
+            built.inspect_err(|error| tracing::error!(%error, "cannot create the DNS resolver")).ok()
         });
         let lookup = resolver.as_ref()?.lookup_ip(format!("{name}.")).await;
-        let lookup =
-            lookup.inspect_err(|error| tracing::debug!(name, %error, "a name does not resolve")).ok()?;
+        let lookup = lookup.inspect_err(|error| tracing::debug!(name, %error, "DNS lookup failed")).ok()?;
         let addresses: Vec<IpAddr> = lookup.iter().collect();
-        let valid_until = lookup.valid_until().max(Instant::now() + AT_LEAST);
+        let valid_until = lookup.valid_until().max(Instant::now() + MIN_TTL);
         (!addresses.is_empty()).then_some(Answer { addresses, valid_until, turn: Cell::new(0) })
     }
 }
@@ -89,11 +88,11 @@ mod tests {
 
     use super::*;
 
-    /// The answer's code where a name does not exist (RFC 1035 §4.1.1).
+    /// The NXDOMAIN response code (RFC 1035 §4.1.1).
     const NAME_ERROR: u8 = 3;
 
-    /// A server that says of every name: its address is 127.0.0.N, N being what was asked of it so far, for as many
-    /// seconds; and nothing at all once it is told to.
+    /// A DNS server that answers its Nth query with 127.0.0.N and a given TTL, or with an error code once one is
+    /// set.
     struct Server {
         resolver: TokioResolver,
         code: Arc<AtomicU8>,
@@ -107,12 +106,12 @@ mod tests {
             let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
             let resolver = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
             let code = Arc::new(AtomicU8::new(0));
-            let told = Arc::clone(&code);
+            let shared_code = Arc::clone(&code);
             std::thread::spawn(move || {
-                let (mut query, mut asked) = ([0; 512], 0);
+                let (mut query, mut queries) = ([0; 512], 0);
                 while let Ok((len, client)) = socket.recv_from(&mut query) {
-                    let code = told.load(Ordering::SeqCst);
-                    let answer = answer(&query[..len], code, seconds, &mut asked);
+                    let code = shared_code.load(Ordering::SeqCst);
+                    let answer = answer(&query[..len], code, seconds, &mut queries);
                     socket.send_to(&answer, client).unwrap();
                 }
             });
@@ -121,15 +120,15 @@ mod tests {
     }
 
     /// RFC 1035 §4.1: the query's header and question, and an A record if one was asked for.
-    fn answer(query: &[u8], code: u8, seconds: u8, asked: &mut u8) -> Vec<u8> {
+    fn answer(query: &[u8], code: u8, seconds: u8, queries: &mut u8) -> Vec<u8> {
         let question_end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap() + 5;
         let address = code == 0 && query[question_end - 4..question_end] == [0, 1, 0, 1];
         let mut answer = query[..2].to_vec();
         answer.extend([0x81, 0x80 | code, 0, 1, 0, u8::from(address), 0, 0, 0, 0]);
         answer.extend(&query[12..question_end]);
         if address {
-            *asked += 1;
-            answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, seconds, 0, 4, 127, 0, 0, *asked]);
+            *queries += 1;
+            answer.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, seconds, 0, 4, 127, 0, 0, *queries]);
         }
         answer
     }
@@ -163,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn a_time_to_live_of_nothing_does_not_ask_for_every_connection() {
+    async fn a_ttl_of_zero_does_not_cause_a_lookup_per_connection() {
         let dns = dns(&Server::start(0));
         for _ in 0..50 {
             assert_eq!(ends_in(&dns.resolve("a.test").await), [1]);
@@ -181,7 +180,7 @@ mod tests {
         dns.sweep(valid_until);
         assert_eq!(ends_in(&dns.resolve("a.test").await), [1]);
         assert!(dns.resolve("b.test").await.is_empty());
-        dns.sweep(valid_until + STALE);
+        dns.sweep(valid_until + MAX_STALE);
         assert!(dns.answers.borrow().is_empty(), "but not for ever");
     }
 }

@@ -1,4 +1,4 @@
-//! The log of a backend's failures: the first of each reason at once, then at most one in each interval.
+//! Rate-limited logging of backend failures: at most one line per reason and interval.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,7 +9,8 @@ use crate::reason::Reason;
 
 const _: () = assert!(Reason::ALL.len() <= u64::BITS as usize, "each reason has a bit of `logged`");
 
-/// What was logged of one backend, by any worker. A race at the end of an interval costs a line too many at worst.
+/// The rate limiter of one backend, shared by all workers. A race at the end of an interval costs at most an extra
+/// line.
 #[derive(Default)]
 pub(super) struct FailureLog {
     /// When the interval ends, in the clock's milliseconds.
@@ -21,7 +22,7 @@ pub(super) struct FailureLog {
 }
 
 impl FailureLog {
-    /// If a failure is to be logged: how many were not, since the last line. Times are in milliseconds.
+    /// Whether to log a failure, and if so how many were suppressed since the last line. Times are in milliseconds.
     fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
         let renew = |until| (now >= until).then(|| now.saturating_add(interval));
         if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
@@ -37,7 +38,7 @@ impl FailureLog {
 }
 
 impl Cluster {
-    /// Logs that a request, connection or flow has failed, if the reason lies with this backend.
+    /// Logs a failed request, connection or flow, if this backend caused it.
     #[cold]
     pub(crate) fn log_failure(&self, target: Option<&Target>, reason: Reason, options: &ProxyOptions) {
         let Some(summary) = summary(reason) else { return };
@@ -55,7 +56,7 @@ impl Cluster {
     }
 }
 
-/// A reason in words; none if it is not a backend's failure.
+/// A description of the reason. `None` if it is not a backend failure.
 fn summary(reason: Reason) -> Option<&'static str> {
     Some(match reason {
         Reason::NoEndpoint => "no ready endpoints",

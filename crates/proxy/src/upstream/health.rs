@@ -1,16 +1,16 @@
-//! Which endpoints are to be trusted: those that fail again and again are shut out for a while, and what comes anew
-//! or comes back gets its share little by little.
+//! Outlier detection and slow start. An endpoint with consecutive failures is ejected for a while, and a new or
+//! returning one gets its share of requests gradually.
 //!
-//! What is known of an endpoint is shared by all rules, protocols and workers that lead to it through the same port of
-//! the same Service. A request that goes well costs a load or two of what hardly ever changes.
+//! An endpoint's health is shared by all rules, protocols and workers that reach it through the same port of the
+//! same Service. A successful request costs one or two loads of rarely written memory.
 //!
-//! Read in this order: [`Health`] (an endpoint), [`EndpointSet`] (it and its siblings, of which not all can be shut out),
-//! [`EndpointSets`] (all of them), [`Rotation`] (whose turn it is).
+//! Read in this order: [`Health`] (one endpoint), [`EndpointSet`] (a backend's endpoints, and the ejection limit),
+//! [`EndpointSets`] (all backends), [`RoundRobin`] (round robin).
 
-mod rotation;
+mod round_robin;
 mod set;
 mod sets;
-mod standing;
+mod state;
 
 #[cfg(test)]
 use std::sync::Arc;
@@ -20,31 +20,31 @@ use std::time::Duration;
 
 use portcullis_model::EndpointAddress;
 
-pub(super) use self::rotation::Rotation;
+pub(super) use self::round_robin::RoundRobin;
 pub(crate) use self::set::EndpointSet;
-pub(crate) use self::sets::{EndpointSets, Seen};
-pub(super) use self::standing::Standing;
+pub(crate) use self::sets::{EndpointSets, EndpointStatus};
+pub(super) use self::state::HealthState;
 use super::cluster::next_id;
 use crate::clock::millis;
 use crate::error::ProxyError;
 use crate::limits::Limits;
 
-/// How endpoints are judged; times in milliseconds.
+/// The settings of outlier detection and slow start. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Policy {
-    /// Failures without a success between them that shut an endpoint out.
+pub(super) struct HealthPolicy {
+    /// Consecutive failures before an ejection.
     failures: u32,
-    /// For how long, the first time; 0 never does.
+    /// The duration of the first ejection; 0 disables ejection.
     ejection: u64,
-    /// For how long at most.
+    /// The maximum duration of an ejection.
     max_ejection: u64,
-    /// After which time an endpoint that came has its whole share; 0 gives it at once.
+    /// The duration of slow start; 0 disables it.
     slow_start: u64,
 }
 
-impl Policy {
-    pub(super) fn new(limits: &Limits) -> Policy {
-        Policy {
+impl HealthPolicy {
+    pub(super) fn new(limits: &Limits) -> HealthPolicy {
+        HealthPolicy {
             failures: u32::try_from(limits.ejection_failures).unwrap_or(u32::MAX).max(1),
             ejection: millis(limits.ejection_time),
             max_ejection: millis(limits.max_ejection_time).max(millis(limits.ejection_time)),
@@ -53,81 +53,86 @@ impl Policy {
     }
 }
 
-/// What is known of an endpoint.
+/// The health of an endpoint.
 #[derive(Debug)]
 pub(crate) struct Health {
-    /// Never the same for two of a process.
+    /// Unique within the process.
     pub(super) id: u64,
     pub(super) address: EndpointAddress,
-    /// A [`Standing`].
-    standing: AtomicU64,
-    /// Without a success since.
+    /// A [`HealthState`].
+    state: AtomicU64,
+    /// Consecutive failures.
     failures: AtomicU32,
-    policy: Policy,
+    policy: HealthPolicy,
     set: Weak<EndpointSet>,
 }
 
 impl Health {
-    fn new(address: &EndpointAddress, standing: Standing, policy: Policy, set: &Weak<EndpointSet>) -> Health {
+    fn new(
+        address: &EndpointAddress,
+        state: HealthState,
+        policy: HealthPolicy,
+        set: &Weak<EndpointSet>,
+    ) -> Health {
         Health {
             id: next_id(),
             address: address.clone(),
-            standing: AtomicU64::new(standing.pack()),
+            state: AtomicU64::new(state.pack()),
             failures: AtomicU32::new(0),
             policy,
             set: Weak::clone(set),
         }
     }
 
-    /// One that belongs to no set, and is never shut out.
+    /// An endpoint that belongs to no set, and so is never ejected.
     #[cfg(test)]
     pub(super) fn alone(address: &EndpointAddress) -> Arc<Health> {
-        let policy = Policy::new(&Limits::default());
-        Arc::new(Health::new(address, Standing::Well, policy, &Weak::new()))
+        let policy = HealthPolicy::new(&Limits::default());
+        Arc::new(Health::new(address, HealthState::Healthy, policy, &Weak::new()))
     }
 
-    /// Whether there is nothing to be said about it, as nearly always.
-    pub(super) fn is_well(&self) -> bool {
-        self.standing.load(Ordering::Relaxed) == Standing::Well.pack()
+    /// The fast path: whether it is neither ejected nor in slow start.
+    pub(super) fn is_healthy(&self) -> bool {
+        self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack()
     }
 
-    /// How it stands at a time, in the clock's milliseconds. Whoever finds that its time outside is over lets it in: on
-    /// trial, the first failure shuts it out again.
-    pub(super) fn standing(&self, now: u64) -> Standing {
-        let packed = self.standing.load(Ordering::Relaxed);
-        let before = Standing::unpack(packed);
+    /// The state at `now`, in the clock's milliseconds. The first caller to see an expired ejection makes the
+    /// endpoint half-open: one more failure ejects it again.
+    pub(super) fn state(&self, now: u64) -> HealthState {
+        let packed = self.state.load(Ordering::Relaxed);
+        let before = HealthState::unpack(packed);
         let after = before.at(now, self.policy.slow_start);
         if after == before {
             return after;
         }
         let exchanged =
-            self.standing.compare_exchange(packed, after.pack(), Ordering::Relaxed, Ordering::Relaxed);
-        if exchanged.is_ok() && matches!(before, Standing::Ejected { .. }) {
+            self.state.compare_exchange(packed, after.pack(), Ordering::Relaxed, Ordering::Relaxed);
+        if exchanged.is_ok() && matches!(before, HealthState::Ejected { .. }) {
             self.failures.store(self.policy.failures - 1, Ordering::Relaxed);
-            tracing::info!(endpoint = %self.address, "an endpoint that was shut out is tried again");
+            tracing::info!(endpoint = %self.address, "ejection ended; the endpoint is half-open");
         }
         after
     }
 
-    fn set_standing(&self, standing: Standing) {
-        self.standing.store(standing.pack(), Ordering::Relaxed);
+    fn set_state(&self, state: HealthState) {
+        self.state.store(state.pack(), Ordering::Relaxed);
     }
 
-    /// It has answered, or taken a connection that carries no requests.
+    /// Records a response, or an established L4 connection.
     pub(crate) fn succeeded(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
         }
     }
 
-    /// An exchange with it, or a connection to it, has failed, for whatever reason.
+    /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
         if error.is_endpoint_failure() {
             self.failed();
         }
     }
 
-    /// It could not be spoken to.
+    /// Records a failure of the endpoint.
     pub(crate) fn failed(&self) {
         if self.policy.ejection == 0
             || self.failures.fetch_add(1, Ordering::Relaxed) + 1 < self.policy.failures
@@ -147,7 +152,7 @@ impl AsRef<Health> for Health {
     }
 }
 
-/// The time of milliseconds, in whole seconds: for people.
+/// Milliseconds in seconds, rounded up for display.
 fn seconds(millis: u64) -> u64 {
     Duration::from_millis(millis).as_secs_f64().ceil() as u64
 }

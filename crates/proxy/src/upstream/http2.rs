@@ -1,4 +1,4 @@
-//! Connections to endpoints over which many requests go at the same time, by the `h2` crate.
+//! Multiplexed HTTP/2 connections to endpoints, using the `h2` crate.
 
 mod driver;
 mod opening;
@@ -14,7 +14,7 @@ use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{Reason as Code, SendStream};
 use http::Request;
 
-pub(super) use self::opening::{Opener, Opening, Turn};
+pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
 use super::connect;
 use super::connection::UpstreamStream;
@@ -23,10 +23,10 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::timer::Timer;
 
-/// Memory of a stream for a request's bytes that wait for the endpoint, in bytes.
+/// The send buffer of a stream, in bytes.
 const SEND_BUFFER: usize = 64 * 1024;
 
-/// What a worker wants of its connections of HTTP/2.
+/// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
     streams: usize,
@@ -38,42 +38,42 @@ pub(super) struct Settings {
     ping_timeout: Duration,
 }
 
-/// An endpoint's connections, the oldest first.
+/// An endpoint's HTTP/2 connections, oldest first.
 #[derive(Default)]
-pub(super) struct Links {
-    links: RefCell<Vec<Rc<Link>>>,
+pub(super) struct Http2Pool {
+    links: RefCell<Vec<Rc<Http2Connection>>>,
     opening: opening::Slot,
 }
 
-/// A connection.
-pub(crate) struct Link {
+/// One HTTP/2 connection.
+pub(crate) struct Http2Connection {
     send: SendRequest<Bytes>,
     limit: usize,
     streams: Cell<usize>,
     broken: Cell<bool>,
-    /// It has served a request before, so the endpoint may be closing it just now.
+    /// It has served a request before, so the endpoint may be about to close it.
     used: Cell<bool>,
-    /// The endpoint's settings have come, as they do before all else.
-    settled: Cell<bool>,
-    /// When something came from the endpoint. A stream that we give up is no sign of life.
+    /// The endpoint's SETTINGS have arrived; they precede all other frames.
+    has_settings: Cell<bool>,
+    /// When the endpoint last sent something. Cancelling a stream does not count.
     heard: Cell<Instant>,
-    /// When a stream ended.
-    left: Cell<Instant>,
+    /// When a stream last ended.
+    last_stream_end: Cell<Instant>,
 }
 
-/// A place for one request on a connection.
-pub(crate) struct Place {
-    link: Rc<Link>,
+/// A reservation for one stream on a connection.
+pub(crate) struct StreamSlot {
+    link: Rc<Http2Connection>,
     /// The connection has served a request before.
     pub(crate) reused: bool,
 }
 
-/// What an endpoint's connections have for a stream that is to become a tunnel.
-pub(super) enum ForTunnel {
-    Place(Place),
-    /// The endpoint takes none.
+/// Whether an existing connection can take an extended CONNECT.
+pub(super) enum TunnelSlot {
+    StreamSlot(StreamSlot),
+    /// The endpoint does not support it.
     Refused,
-    /// A connection more will tell.
+    /// A new connection is needed to find out.
     Unknown,
 }
 
@@ -84,7 +84,7 @@ impl Settings {
             streams: limits.upstream_h2_streams,
             window: size(limits.upstream_h2_window_bytes.0),
             connection_window: size(limits.upstream_h2_connection_window_bytes.0),
-            // `h2` counts 32 bytes more for each field (RFC 9113 §10.5.1) than our limit does, which is looked at after it.
+            // `h2` adds 32 bytes per field (RFC 9113 §10.5.1), which our own limit, checked afterwards, does not.
             head: size(limits.upstream_head_bytes.0.saturating_mul(2)),
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
@@ -105,65 +105,65 @@ impl Settings {
     }
 }
 
-impl Links {
-    /// A place on a connection that is open, the oldest one first, so that later ones may come to an end.
-    pub(super) fn place(&self) -> Option<Place> {
+impl Http2Pool {
+    /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
+    pub(super) fn slot(&self) -> Option<StreamSlot> {
         let mut links = self.links.borrow_mut();
         links.retain(|link| link.is_open());
-        links.iter().find(|link| link.has_room()).map(Link::place)
+        links.iter().find(|link| link.has_room()).map(Http2Connection::slot)
     }
 
-    /// A place for a stream that is to become a tunnel. An endpoint says whether it takes such streams (RFC 8441 §3).
-    pub(super) fn tunnel(&self) -> ForTunnel {
+    /// Reserves a stream for extended CONNECT, which the endpoint must have enabled (RFC 8441 §3).
+    pub(super) fn tunnel(&self) -> TunnelSlot {
         let mut links = self.links.borrow_mut();
         links.retain(|link| link.is_open());
-        let takes = links.iter().find(|link| link.takes_tunnels() && link.has_room());
+        let takes = links.iter().find(|link| link.supports_extended_connect() && link.has_room());
         match takes {
-            Some(link) => ForTunnel::Place(link.place()),
-            None if links.iter().any(|link| link.settled.get() && !link.takes_tunnels()) => {
-                ForTunnel::Refused
+            Some(link) => TunnelSlot::StreamSlot(link.slot()),
+            None if links.iter().any(|link| link.has_settings.get() && !link.supports_extended_connect()) => {
+                TunnelSlot::Refused
             }
-            None => ForTunnel::Unknown,
+            None => TunnelSlot::Unknown,
         }
     }
 
-    /// Who opens the next connection: one request does, and the others wait for it.
-    pub(super) fn turn(&self) -> Turn<'_> {
-        Opening::turn(&self.opening)
+    /// One request opens the next connection, and the others wait for it.
+    pub(super) fn turn(&self) -> OpenDecision<'_> {
+        PendingConnection::turn(&self.opening)
     }
 
-    /// Takes a new connection up, with a place on it. `settled` waits until the endpoint's settings are known, which
-    /// takes a round trip that nothing else needs.
+    /// Performs the HTTP/2 handshake and reserves a stream. With `has_settings` it waits for the endpoint's SETTINGS,
+    /// which costs a round trip that only extended CONNECT needs.
     pub(super) async fn establish(
         &self,
         stream: UpstreamStream,
         settings: &Settings,
         timer: Timer,
-        settled: bool,
-    ) -> Result<Place, ProxyError> {
+        has_settings: bool,
+    ) -> Result<StreamSlot, ProxyError> {
         let handshake = settings.builder().handshake(stream).await;
         let (send, mut connection) = handshake.map_err(|_| connect::failed(Reason::ConnectFailed))?;
         let mut pings = connection.ping_pong();
-        if let Some(pings) = pings.as_mut().filter(|_| settled) {
-            driver::settle(&mut connection, pings).await?;
+        if let Some(pings) = pings.as_mut().filter(|_| has_settings) {
+            driver::await_settings(&mut connection, pings).await?;
         }
-        let link = Rc::new(Link {
+        let link = Rc::new(Http2Connection {
             send,
             limit: settings.streams,
             streams: Cell::new(0),
             broken: Cell::new(false),
             used: Cell::new(false),
-            settled: Cell::new(settled),
+            has_settings: Cell::new(has_settings),
             heard: Cell::new(Instant::now()),
-            left: Cell::new(Instant::now()),
+            last_stream_end: Cell::new(Instant::now()),
         });
         tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&link), *settings, timer));
-        let place = link.place();
+        let slot = link.slot();
         self.links.borrow_mut().push(link);
-        Ok(place)
+        Ok(slot)
     }
 
-    /// Closes connections that waited too long for a request.
+    /// Closes connections that have been idle for too long.
     pub(super) fn sweep(&self, idle_timeout: Duration) {
         self.links.borrow_mut().retain(|link| link.is_open() && !link.is_idle_for(idle_timeout));
     }
@@ -173,8 +173,8 @@ impl Links {
     }
 }
 
-impl Link {
-    /// Whether it takes requests: it neither ended, nor has the endpoint said that it will.
+impl Http2Connection {
+    /// Whether it accepts requests: it is not closed and has received no GOAWAY.
     fn is_open(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
         !self.broken.get() && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
@@ -184,27 +184,27 @@ impl Link {
         self.streams.get() < self.limit.min(self.send.current_max_send_streams())
     }
 
-    fn takes_tunnels(&self) -> bool {
+    fn supports_extended_connect(&self) -> bool {
         self.send.is_extended_connect_protocol_enabled()
     }
 
     fn is_idle_for(&self, time: Duration) -> bool {
-        self.streams.get() == 0 && self.left.get().elapsed() >= time
+        self.streams.get() == 0 && self.last_stream_end.get().elapsed() >= time
     }
 
-    /// For how long the endpoint, which owes answers, has said nothing.
+    /// How long the endpoint has been silent. `None` without open streams.
     fn silent(&self) -> Option<Duration> {
         (self.streams.get() > 0).then(|| self.heard.get().elapsed())
     }
 
-    fn place(self: &Rc<Link>) -> Place {
+    fn slot(self: &Rc<Http2Connection>) -> StreamSlot {
         self.streams.set(self.streams.get() + 1);
-        Place { link: Rc::clone(self), reused: self.used.replace(true) }
+        StreamSlot { link: Rc::clone(self), reused: self.used.replace(true) }
     }
 }
 
-impl Place {
-    /// Sends a request's head.
+impl StreamSlot {
+    /// Sends a request head.
     pub(crate) fn send(
         &self,
         request: Request<()>,
@@ -212,37 +212,37 @@ impl Place {
     ) -> Result<(ResponseFuture, SendStream<Bytes>), ProxyError> {
         let sent = self.link.send.clone().send_request(request, ended);
         sent.map_err(|error| {
-            // A fault of the request itself, which another connection would not take either, or of this connection.
+            // Another connection helps only if this one failed, not if the request itself is invalid.
             let replay =
                 if error.is_io() || error.is_go_away() { Replay::NothingSent } else { Replay::Never };
             ProxyError::upstream(Stage::SendRequest, replay, Reason::UpstreamReset)
         })
     }
 
-    /// Something came from the endpoint.
+    /// Records activity from the endpoint.
     pub(crate) fn heard(&self) {
-        self.link.settled.set(true);
+        self.link.has_settings.set(true);
         self.link.heard.set(Instant::now());
     }
 
-    /// Whether the endpoint takes streams that become tunnels, as far as is known.
-    pub(super) fn takes_tunnels(&self) -> bool {
-        self.link.takes_tunnels()
+    /// Whether the endpoint is known to support extended CONNECT.
+    pub(super) fn supports_extended_connect(&self) -> bool {
+        self.link.supports_extended_connect()
     }
 }
 
-impl Drop for Place {
+impl Drop for StreamSlot {
     fn drop(&mut self) {
         self.link.streams.set(self.link.streams.get().saturating_sub(1));
-        self.link.left.set(Instant::now());
+        self.link.last_stream_end.set(Instant::now());
     }
 }
 
-/// What a stream's error means for its request. `answered` says that something of an answer has come, `reused` that
-/// the connection served another request before.
+/// Converts a stream error. `answered` means that part of a response has arrived; `reused` that the connection
+/// served an earlier request.
 pub(crate) fn failed(error: &h2::Error, stage: Stage, answered: bool, reused: bool) -> ProxyError {
-    // RFC 9113 §8.7: a stream that was refused, or lies beyond a GOAWAY's last one, was not processed; `h2` gives the
-    // endpoint's GOAWAY as the error of such streams alone.
+    // RFC 9113 §8.7: a stream that was refused, or is above the last stream ID of a GOAWAY, was not processed. `h2`
+    // reports the endpoint's GOAWAY as the error of such streams only.
     let refused = error.is_reset() && error.reason() == Some(Code::REFUSED_STREAM);
     if error.is_remote() && !answered && (refused || error.is_go_away()) {
         let code = refused.then_some(Code::REFUSED_STREAM);

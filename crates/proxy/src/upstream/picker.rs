@@ -1,78 +1,79 @@
-//! A request's place at a backend.
+//! Load balancing for one request: its first endpoint, and those of its retries.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::hash::{BalancerInput, ConsistentHash};
-use super::health::Rotation;
+use super::health::RoundRobin;
 use super::pool::{LocalCluster, LocalTarget};
 use crate::clock::Clock;
 
-/// A request's place at a backend, and its endpoints in the order in which they are to be tried.
-pub(crate) struct Taken {
+/// Selects the endpoints of one request. It counts against the cluster's request limit until it is dropped.
+pub(crate) struct EndpointPicker {
     cluster: Rc<LocalCluster>,
     targets: Rc<[Rc<LocalTarget>]>,
     clock: Clock,
-    /// Whose turn it is.
+    /// The current endpoint.
     index: usize,
-    /// Those whose turn it was.
+    /// The IDs of the endpoints already tried.
     tried: Vec<u64>,
 }
 
-impl Drop for Taken {
+impl Drop for EndpointPicker {
     fn drop(&mut self) {
         self.cluster.requests.set(self.cluster.requests.get().saturating_sub(1));
     }
 }
 
-impl Taken {
-    /// None only if there is no endpoint.
+impl EndpointPicker {
+    /// Selects by hash if the cluster has a hash policy and the input has its key, otherwise by round robin. `None`
+    /// if there is no endpoint.
     pub(super) fn new(
         cluster: Rc<LocalCluster>,
         targets: Rc<[Rc<LocalTarget>]>,
         input: BalancerInput<'_>,
         clock: &Clock,
-    ) -> Option<Taken> {
+    ) -> Option<EndpointPicker> {
         let hashed =
             cluster.hash.borrow().as_ref().and_then(|hash| pick_by_hash(hash, input, &targets, clock));
         let index = match hashed {
             Some(index) => index,
             None => {
                 let turn = cluster.turn.replace(cluster.turn.get().wrapping_add(1));
-                Rotation { endpoints: &targets, clock }.at(turn)?
+                RoundRobin { endpoints: &targets, clock }.at(turn)?
             }
         };
         cluster.requests.set(cluster.requests.get() + 1);
-        Some(Taken { cluster, targets, clock: clock.clone(), index, tried: Vec::new() })
+        Some(EndpointPicker { cluster, targets, clock: clock.clone(), index, tried: Vec::new() })
     }
 
-    /// The endpoint whose turn it is.
+    /// The endpoint for the current attempt.
     pub(crate) fn endpoint(&self) -> Option<&Rc<LocalTarget>> {
         self.targets.get(self.index)
     }
 
-    /// Gives the turn to the target with this id, if it takes requests.
+    /// Selects the endpoint with this ID, if it still takes requests.
     pub(crate) fn prefer(&mut self, target: u64) {
         self.index = self.targets.iter().position(|one| one.target.id == target).unwrap_or(self.index);
     }
 
-    /// Gives the turn to the next endpoint that had none, if there is one, else to the next. One that is shut out is
-    /// none, but where the one before could not be reached: to hope for it is better than to fail.
+    /// Moves to the next untried endpoint, or simply the next if all were tried. Ejected endpoints are skipped, but
+    /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
         self.tried.extend(self.endpoint().map(|endpoint| endpoint.target.id));
         self.index = self.after(unreachable);
     }
 
     fn after(&self, last_resort: bool) -> usize {
-        let rotation = Rotation { endpoints: &self.targets, clock: &self.clock };
-        rotation.after(self.index, |index| self.had_turn(index), last_resort)
+        let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
+        round_robin.after(self.index, |index| self.was_tried(index), last_resort)
     }
 
-    fn had_turn(&self, index: usize) -> bool {
+    fn was_tried(&self, index: usize) -> bool {
         self.targets.get(index).is_some_and(|endpoint| self.tried.contains(&endpoint.target.id))
     }
 
-    /// Takes note of the endpoints that there are now.
+    /// Switches to a new list of endpoints.
     pub(super) fn refresh(&mut self, targets: &Rc<[Rc<LocalTarget>]>) {
         if Rc::ptr_eq(targets, &self.targets) {
             return;
@@ -81,7 +82,7 @@ impl Taken {
         let stays = before.and_then(|before| targets.iter().position(|one| Rc::ptr_eq(one, &before)));
         self.targets = Rc::clone(targets);
         self.index = stays.unwrap_or(self.index);
-        if stays.is_none() || self.had_turn(self.index) {
+        if stays.is_none() || self.was_tried(self.index) {
             self.index = self.after(false);
         }
     }
@@ -91,7 +92,7 @@ impl Taken {
         self.cluster.connect_timeout.get()
     }
 
-    /// How many endpoints there are.
+    /// The number of endpoints.
     pub(crate) fn endpoints(&self) -> usize {
         self.targets.len()
     }
@@ -105,6 +106,6 @@ fn pick_by_hash(
     targets: &[Rc<LocalTarget>],
     clock: &Clock,
 ) -> Option<usize> {
-    let (rotation, now) = (Rotation { endpoints: targets, clock }, clock.now());
-    hash.pick(input, |index| !rotation.is_ejected(index, now))
+    let (round_robin, now) = (RoundRobin { endpoints: targets, clock }, clock.now());
+    hash.pick(input, |index| !round_robin.is_ejected(index, now))
 }

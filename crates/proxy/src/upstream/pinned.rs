@@ -12,8 +12,8 @@ use super::connection::{Upstream, UpstreamStream};
 
 const CREDENTIALS: [Known; 2] = [Known::Authorization, Known::ProxyAuthorization];
 
-/// Whether a request has credentials that authenticate the connection. Schemes are case-insensitive (RFC 9110 §11.1);
-/// what follows the name is not looked at, for backends differ in what they accept there.
+/// Whether a request has credentials that authenticate the connection. Schemes are case-insensitive (RFC 9110
+/// §11.1). What follows the scheme is not checked, because backends differ in what they accept there.
 pub(crate) fn authenticates_connection(request: &RequestHead) -> bool {
     let has_scheme = |value: &[u8], scheme: &[u8]| {
         value.get(..scheme.len()).is_some_and(|it| it.eq_ignore_ascii_case(scheme))
@@ -36,7 +36,7 @@ struct Pinned {
 }
 
 impl PinnedConnections {
-    /// Whether the client may have any; nearly always it has none.
+    /// Whether the client may have any. This is nearly always false.
     pub(crate) fn is_used(&self) -> bool {
         self.0.get().is_some()
     }

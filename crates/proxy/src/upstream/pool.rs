@@ -1,4 +1,4 @@
-//! A worker's view of the backends: whose turn it is, and which connections wait for a request.
+//! A worker's connection pools and load balancing state.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -9,13 +9,13 @@ use portcullis_model::UpstreamProtocol;
 use tokio::net::UdpSocket;
 
 use super::cluster::{Cluster, Target};
-use super::connect::{self, Forbidden};
+use super::connect::{self, AddressPolicy};
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::Dns;
 use super::hash::{BalancerInput, ConsistentHash};
 use super::health::Health;
-use super::http2::{ForTunnel, Links, Opener, Place, Settings, Turn};
-use super::picker::Taken;
+use super::http2::{Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
+use super::picker::EndpointPicker;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
@@ -24,15 +24,15 @@ use crate::timer::{Timer, within};
 
 type Map<V> = hashbrown::HashMap<u64, V, foldhash::fast::RandomState>;
 
-/// How long a worker remembers a backend that nobody asks for.
+/// How long a worker keeps the state of an unused cluster.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
-/// The backends that a worker has spoken to.
+/// A worker's pools for the clusters that it has used.
 pub(crate) struct Pools {
     clusters: RefCell<Map<Rc<LocalCluster>>>,
     endpoints: RefCell<Map<Weak<LocalTarget>>>,
     dns: Dns,
-    forbidden: Forbidden,
+    policy: AddressPolicy,
     clock: Clock,
     connect_timeout: Duration,
     idle_timeout: Duration,
@@ -41,7 +41,7 @@ pub(crate) struct Pools {
     http2: Settings,
 }
 
-/// A backend as one worker sees it.
+/// A cluster's state on one worker.
 pub(super) struct LocalCluster {
     version: Cell<u64>,
     targets: RefCell<Rc<[Rc<LocalTarget>]>>,
@@ -52,30 +52,30 @@ pub(super) struct LocalCluster {
     used: Cell<Instant>,
 }
 
-/// An endpoint as one worker sees it.
+/// An endpoint's connections on one worker.
 pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
     idle: RefCell<Vec<Idle>>,
-    links: Links,
-    /// Over TLS it chose HTTP/1 last: its connections are not shared, so that none has to wait for another.
+    links: Http2Pool,
+    /// ALPN last selected HTTP/1, so requests open their own connections instead of waiting for a shared one.
     chooses_http1: Cell<bool>,
 }
 
-/// What a request needs of its connection.
+/// The protocol that a request needs upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wish {
-    /// Either version.
+pub(crate) enum ProtocolRequirement {
+    /// HTTP/1 or HTTP/2.
     Any,
-    /// HTTP/1, which alone has upgrades to whatever protocol.
+    /// HTTP/1, the only version that can upgrade to an arbitrary protocol.
     Upgrade,
-    /// The same; or over HTTP/2 a stream that becomes a tunnel, as it can for this one (RFC 8441).
+    /// An HTTP/1 upgrade, or an HTTP/2 extended CONNECT (RFC 8441).
     WebSocket,
 }
 
 /// A connection for a request.
 pub(crate) enum Connected {
     Http1(Upstream),
-    Http2(Place),
+    Http2(StreamSlot),
 }
 
 struct Idle {
@@ -100,43 +100,43 @@ impl LocalTarget {
         LocalTarget {
             target,
             idle: RefCell::default(),
-            links: Links::default(),
+            links: Http2Pool::default(),
             chooses_http1: Cell::new(false),
         }
     }
 
     /// Whether requests may share a connection.
-    fn shares(&self, wish: Wish) -> bool {
+    fn is_multiplexed(&self, requirement: ProtocolRequirement) -> bool {
         match self.target.protocol {
-            UpstreamProtocol::Http1 => self.target.is_secure() && wish == Wish::Any,
+            UpstreamProtocol::Http1 => self.target.is_secure() && requirement == ProtocolRequirement::Any,
             UpstreamProtocol::Http2 => true,
             UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => false,
         }
     }
 
-    /// Whether it is to be a stream that becomes a tunnel: the endpoint speaks nothing but HTTP/2.
-    fn is_tunneled(&self, wish: Wish) -> bool {
-        wish == Wish::WebSocket && self.target.protocol == UpstreamProtocol::Http2
+    /// Whether the request needs extended CONNECT, because the endpoint speaks only HTTP/2.
+    fn needs_extended_connect(&self, requirement: ProtocolRequirement) -> bool {
+        requirement == ProtocolRequirement::WebSocket && self.target.protocol == UpstreamProtocol::Http2
     }
 
-    /// Whose turn it is to open a connection.
-    fn turn(&self) -> Turn<'_> {
-        if self.chooses_http1.get() { Turn::Open(Opener::alone()) } else { self.links.turn() }
+    /// Decides whether this request opens a connection or waits for one.
+    fn turn(&self) -> OpenDecision<'_> {
+        if self.chooses_http1.get() { OpenDecision::Open(Opener::alone()) } else { self.links.turn() }
     }
 
-    /// Whether no connection is kept.
+    /// Whether the pool holds no connection.
     fn is_unused(&self) -> bool {
         self.idle.borrow().is_empty() && self.links.is_empty()
     }
 }
 
 impl Pools {
-    pub(crate) fn new(limits: &Limits, forbidden: Forbidden, clock: &Clock) -> Pools {
+    pub(crate) fn new(limits: &Limits, policy: AddressPolicy, clock: &Clock) -> Pools {
         Pools {
             clusters: RefCell::default(),
             endpoints: RefCell::default(),
             dns: Dns::default(),
-            forbidden,
+            policy,
             clock: clock.clone(),
             connect_timeout: limits.connect_timeout,
             idle_timeout: limits.upstream_idle_timeout,
@@ -146,23 +146,27 @@ impl Pools {
         }
     }
 
-    /// Takes a request's place at a backend.
-    pub(crate) fn take(&self, cluster: &Cluster, input: BalancerInput<'_>) -> Result<Taken, ProxyError> {
+    /// Counts a request against the cluster's limit and selects its first endpoint.
+    pub(crate) fn take(
+        &self,
+        cluster: &Cluster,
+        input: BalancerInput<'_>,
+    ) -> Result<EndpointPicker, ProxyError> {
         let local = self.cluster(cluster);
         if local.requests.get() >= self.max_requests {
             return Err(connect::failed(Reason::UpstreamOverflow));
         }
         let targets = Rc::clone(&local.targets.borrow());
-        Taken::new(local, targets, input, &self.clock).ok_or(connect::failed(Reason::NoEndpoint))
+        EndpointPicker::new(local, targets, input, &self.clock).ok_or(connect::failed(Reason::NoEndpoint))
     }
 
-    /// Takes note of endpoints that came or went since a request took its place.
-    pub(crate) fn refresh(&self, cluster: &Cluster, taken: &mut Taken) {
-        taken.refresh(&self.cluster(cluster).targets.borrow());
+    /// Updates a request's picker with the cluster's current endpoints.
+    pub(crate) fn refresh(&self, cluster: &Cluster, picker: &mut EndpointPicker) {
+        picker.refresh(&self.cluster(cluster).targets.borrow());
     }
 
-    /// Takes note of endpoints that came or went, without waiting for a request: connections that wait at those which
-    /// take no more are closed, and those in use go on.
+    /// Applies endpoint changes without waiting for a request. Idle connections to removed endpoints are closed;
+    /// those in use continue.
     pub(crate) fn refresh_all(&self, clusters: &[Arc<Cluster>]) {
         for cluster in clusters {
             if let Some(local) = self.clusters.borrow().get(&cluster.id) {
@@ -190,7 +194,7 @@ impl Pools {
         Rc::clone(local)
     }
 
-    /// Whether the endpoints are others than before.
+    /// Copies the cluster's endpoints and policy if they changed, and returns whether they did.
     fn update(&self, local: &LocalCluster, cluster: &Cluster) -> bool {
         let version = cluster.version();
         let is_new = local.version.replace(version) != version;
@@ -213,31 +217,35 @@ impl Pools {
         })
     }
 
-    /// A connection that is open already.
-    pub(crate) fn reuse(&self, endpoint: &LocalTarget, wish: Wish) -> Option<Connected> {
-        if endpoint.is_tunneled(wish) {
+    /// An existing connection, if one is available.
+    pub(crate) fn reuse(
+        &self,
+        endpoint: &LocalTarget,
+        requirement: ProtocolRequirement,
+    ) -> Option<Connected> {
+        if endpoint.needs_extended_connect(requirement) {
             return match endpoint.links.tunnel() {
-                ForTunnel::Place(place) => Some(Connected::Http2(place)),
-                ForTunnel::Refused | ForTunnel::Unknown => None,
+                TunnelSlot::StreamSlot(slot) => Some(Connected::Http2(slot)),
+                TunnelSlot::Refused | TunnelSlot::Unknown => None,
             };
         }
-        let shared = if endpoint.shares(wish) { endpoint.links.place() } else { None };
+        let shared = if endpoint.is_multiplexed(requirement) { endpoint.links.slot() } else { None };
         match (shared, endpoint.target.protocol) {
-            (Some(place), _) => Some(Connected::Http2(place)),
+            (Some(slot), _) => Some(Connected::Http2(slot)),
             (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(Connected::Http1),
             (None, _) => None,
         }
     }
 
-    /// A pooled connection that is still open, the one used last. One on which the endpoint has said something
-    /// nobody asked for is closed: the next request would take it for its answer. The reactor hears of that only when
-    /// it looks, which a busy worker does seldom, so the kernel is asked, one system call a reuse. What is sent
-    /// between that and the request cannot be told from an answer.
+    /// The most recently used idle connection that is still open. A connection with unsolicited data is closed,
+    /// because the next request would take that data for its response. A busy worker polls the reactor rarely, so
+    /// this checks with the kernel, at one system call per reuse. Data sent between the check and the request
+    /// cannot be distinguished from a response.
     fn reuse_idle(&self, endpoint: &LocalTarget) -> Option<Upstream> {
         let mut idle = endpoint.idle.borrow_mut();
         while let Some(Idle { mut stream, since }) = idle.pop() {
             if since.elapsed() >= self.idle_timeout {
-                idle.clear(); // the others have waited longer
+                idle.clear(); // the others are even older
                 return None;
             }
             if stream.seems_idle() && stream.is_idle() {
@@ -247,28 +255,28 @@ impl Pools {
         None
     }
 
-    /// A new connection, or a place on one that another request opens.
+    /// Opens a connection, or waits for a stream on one that another request is opening.
     pub(crate) async fn connect(
         &self,
         endpoint: &LocalTarget,
-        wish: Wish,
+        requirement: ProtocolRequirement,
         timer: &Timer,
         timeout: Duration,
     ) -> Result<Connected, ProxyError> {
         timer.set(timeout);
-        let connected = if endpoint.is_tunneled(wish) {
+        let connected = if endpoint.needs_extended_connect(requirement) {
             within(timer, Box::pin(self.connect_tunnel(endpoint, timer))).await
-        } else if endpoint.shares(wish) {
+        } else if endpoint.is_multiplexed(requirement) {
             within(timer, Box::pin(self.connect_shared(endpoint, timer))).await
         } else {
-            let stream = within(timer, self.open(endpoint, wish)).await;
+            let stream = within(timer, self.open(endpoint, requirement)).await;
             stream.map(|stream| Ok(Connected::Http1(Upstream::new(stream?))))
         };
         timer.clear();
         connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
-    /// A connection that is for one client alone, and carries whatever it says.
+    /// Opens an unpooled connection for an L4 client.
     pub(crate) async fn dial(
         &self,
         endpoint: &LocalTarget,
@@ -276,7 +284,7 @@ impl Pools {
         timeout: Duration,
     ) -> Result<UpstreamStream, ProxyError> {
         timer.set(timeout);
-        let opened = within(timer, self.open(endpoint, Wish::Any)).await;
+        let opened = within(timer, self.open(endpoint, ProtocolRequirement::Any)).await;
         timer.clear();
         opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
@@ -289,23 +297,27 @@ impl Pools {
         timeout: Duration,
     ) -> Result<UdpSocket, ProxyError> {
         timer.set(timeout);
-        let opening = connect::datagrams(&endpoint.target.address, &self.dns, &self.forbidden);
+        let opening = connect::datagrams(&endpoint.target.address, &self.dns, &self.policy);
         within(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
-    async fn open(&self, endpoint: &LocalTarget, wish: Wish) -> Result<UpstreamStream, ProxyError> {
-        connect::connect(&endpoint.target, wish, &self.dns, &self.forbidden).await
+    async fn open(
+        &self,
+        endpoint: &LocalTarget,
+        requirement: ProtocolRequirement,
+    ) -> Result<UpstreamStream, ProxyError> {
+        connect::connect(&endpoint.target, requirement, &self.dns, &self.policy).await
     }
 
-    /// A place on a connection of HTTP/2; or one of HTTP/1, where that is what an endpoint over TLS chooses.
+    /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
     async fn connect_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
         loop {
-            if let Some(place) = endpoint.links.place() {
-                return Ok(Connected::Http2(place));
+            if let Some(slot) = endpoint.links.slot() {
+                return Ok(Connected::Http2(slot));
             }
             let opener = match endpoint.turn() {
-                Turn::Open(opener) => opener,
-                Turn::Wait(opening) => {
+                OpenDecision::Open(opener) => opener,
+                OpenDecision::Wait(opening) => {
                     opening.wait().await?;
                     continue;
                 }
@@ -315,24 +327,24 @@ impl Pools {
         }
     }
 
-    /// A place for a stream that is to become a tunnel, where the endpoint takes such streams.
+    /// A stream for extended CONNECT, if the endpoint supports it.
     async fn connect_tunnel(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
         let refused = connect::failed(Reason::Unsupported);
         match endpoint.links.tunnel() {
-            ForTunnel::Place(place) => return Ok(Connected::Http2(place)),
-            ForTunnel::Refused => return Err(refused),
-            ForTunnel::Unknown => {}
+            TunnelSlot::StreamSlot(slot) => return Ok(Connected::Http2(slot)),
+            TunnelSlot::Refused => return Err(refused),
+            TunnelSlot::Unknown => {}
         }
-        let stream = self.open(endpoint, Wish::Any).await?;
+        let stream = self.open(endpoint, ProtocolRequirement::Any).await?;
         if stream.is_tls() && !stream.chose_http2() {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
-        let place = endpoint.links.establish(stream, &self.http2, timer.another(), true).await?;
-        if place.takes_tunnels() { Ok(Connected::Http2(place)) } else { Err(refused) }
+        let slot = endpoint.links.establish(stream, &self.http2, timer.another(), true).await?;
+        if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(refused) }
     }
 
     async fn open_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
-        let stream = self.open(endpoint, Wish::Any).await?;
+        let stream = self.open(endpoint, ProtocolRequirement::Any).await?;
         let http2 = match endpoint.target.protocol {
             UpstreamProtocol::Http2 if stream.is_tls() && !stream.chose_http2() => {
                 return Err(connect::failed(Reason::UpstreamProtocol));
@@ -347,7 +359,7 @@ impl Pools {
         endpoint.links.establish(stream, &self.http2, timer.another(), false).await.map(Connected::Http2)
     }
 
-    /// Keeps a connection whose exchange has ended in step for the next request.
+    /// Returns a connection to the pool after a complete request and response.
     pub(crate) fn give_back(&self, endpoint: &LocalTarget, upstream: Upstream) {
         let mut idle = endpoint.idle.borrow_mut();
         if idle.len() < self.max_idle {
@@ -355,7 +367,7 @@ impl Pools {
         }
     }
 
-    /// Closes connections that waited too long and forgets backends that nobody asks for.
+    /// Closes expired idle connections and drops the state of unused clusters.
     pub(crate) fn sweep(&self) {
         self.dns.sweep(Instant::now());
         self.endpoints.borrow_mut().retain(|_, endpoint| {
@@ -392,16 +404,17 @@ mod tests {
         let address = EndpointAddress::Socket(listener.local_addr().unwrap());
         let target = Target::new(&Health::alone(&address), UpstreamProtocol::Http1, None);
         let endpoint = LocalTarget::new(Arc::new(target));
-        let pools = Pools::new(&Limits::default(), Forbidden::default(), &Clock::manual());
+        let pools = Pools::new(&Limits::default(), AddressPolicy::default(), &Clock::manual());
         let timer = crate::timer::Wheel::new().timer();
-        let connected = pools.connect(&endpoint, Wish::Any, &timer, Duration::from_secs(5)).await.unwrap();
+        let connected =
+            pools.connect(&endpoint, ProtocolRequirement::Any, &timer, Duration::from_secs(5)).await.unwrap();
         let Connected::Http1(upstream) = connected else { panic!("not HTTP/1") };
         pools.give_back(&endpoint, upstream);
         (pools, endpoint, listener.accept().unwrap().0)
     }
 
-    /// What is said on an idle connection would be taken for the answer to the next request. Nothing is awaited
-    /// here, so the reactor has not heard of it: only the kernel has.
+    /// Data on an idle connection would be taken for the next response. The test awaits nothing, so only the kernel
+    /// knows of the data, not the reactor.
     #[tokio::test(flavor = "current_thread")]
     async fn a_connection_on_which_the_endpoint_spoke_unasked_is_not_reused() {
         let (pools, endpoint, mut other) = pooled().await;

@@ -9,7 +9,7 @@ use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 
-/// A socket that leads to an endpoint.
+/// A socket connected to an endpoint.
 #[derive(Debug)]
 pub(crate) enum Socket {
     Tcp(TcpStream),
@@ -17,8 +17,7 @@ pub(crate) enum Socket {
 }
 
 impl Socket {
-    /// Whether the endpoint has neither closed the connection nor sent anything, as far as the reactor has heard:
-    /// no system call.
+    /// Whether the reactor has seen neither data nor a close. Makes no system call.
     pub(super) fn seems_idle(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
         match self {
@@ -27,7 +26,7 @@ impl Socket {
         }
     }
 
-    /// What the kernel has received, as far as there is room, without waiting; left there with `PEEK`.
+    /// A non-blocking `recv`.
     pub(super) fn recv(&self, into: &mut [u8], flags: RecvFlags) -> rustix::io::Result<usize> {
         let flags = flags | RecvFlags::DONTWAIT;
         match self {
@@ -36,10 +35,10 @@ impl Socket {
         }
     }
 
-    /// Has the connection end with a reset, as far as its kind has one.
+    /// Makes a TCP socket send a reset when it is closed.
     pub(super) fn end_with_reset(&self) {
         if let Socket::Tcp(stream) = self {
-            // If it fails the connection is closed all the same.
+            // On failure the connection still closes.
             let _ = socket2::SockRef::from(stream).set_linger(Some(Duration::ZERO));
         }
     }

@@ -1,5 +1,5 @@
-//! TLS towards endpoints: one set of settings for each backend and `GatewayTls`, so that sessions resume
-//! only where they began.
+//! Upstream TLS. Each backend and `GatewayTls` has its own client configuration, so that sessions are not resumed
+//! across them.
 
 mod gateway;
 mod names;
@@ -23,7 +23,7 @@ use self::names::Names;
 use self::verifier::Verifier;
 use super::cluster::next_id;
 use super::connect::ConnectError;
-use super::pool::Wish;
+use super::pool::ProtocolRequirement;
 use super::socket::Socket;
 use crate::reason::Reason;
 use crate::tls::config;
@@ -31,13 +31,13 @@ use crate::tls::config;
 /// A connection over TLS.
 pub(crate) type TlsStream = tokio_rustls::client::TlsStream<Socket>;
 
-/// How TLS is spoken to a backend's endpoints.
+/// The TLS client configuration of a backend.
 #[derive(Debug)]
 pub(crate) struct TlsClient {
-    /// Never the same for two of a process.
+    /// Unique within the process.
     pub(super) id: u64,
     config: Arc<ClientConfig>,
-    /// The same, offering HTTP/1 alone.
+    /// The same, with only HTTP/1.1 in ALPN.
     http1: Arc<ClientConfig>,
     names: Names,
 }
@@ -45,9 +45,9 @@ pub(crate) struct TlsClient {
 /// Why TLS to a backend cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SetUpError {
-    #[error("{0} cannot be a server name")]
+    #[error("{0} is not a valid server name")]
     Name(String),
-    #[error("the settings do not go together: {0}")]
+    #[error("incompatible TLS settings: {0}")]
     Settings(#[from] rustls::Error),
 }
 
@@ -85,16 +85,16 @@ impl TlsClient {
         Ok(TlsClient { id: next_id(), config: Arc::new(config), http1: Arc::new(http1), names })
     }
 
-    /// Speaks TLS on a new connection.
+    /// Performs the handshake on a new connection.
     pub(super) async fn connect(
         &self,
         socket: Socket,
         endpoint: &EndpointAddress,
-        wish: Wish,
+        requirement: ProtocolRequirement,
     ) -> Result<Box<TlsStream>, ConnectError> {
-        let config = match wish {
-            Wish::Any => &self.config,
-            Wish::Upgrade | Wish::WebSocket => &self.http1,
+        let config = match requirement {
+            ProtocolRequirement::Any => &self.config,
+            ProtocolRequirement::Upgrade | ProtocolRequirement::WebSocket => &self.http1,
         };
         let connector = TlsConnector::from(Arc::clone(config));
         let connected = Box::pin(connector.connect(self.names.of(endpoint), socket)).await;
@@ -102,12 +102,12 @@ impl TlsClient {
     }
 }
 
-/// The application protocols that a backend is offered (RFC 7301): those that are `listed`, or what is spoken.
+/// The ALPN protocols to offer (RFC 7301): `listed`, or else those that fit the protocol.
 fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> {
     let spoken: &[Alpn] = match protocol {
         UpstreamProtocol::Http1 => &[Alpn::H2, Alpn::Http11],
         UpstreamProtocol::Http2 => &[Alpn::H2],
-        // What the client says is not ours to name.
+        // At L4 the client's application protocol is unknown.
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => &[],
     };
     listed.unwrap_or(spoken).iter().map(|protocol| protocol.as_str().into()).collect()
@@ -123,8 +123,8 @@ fn reason(error: &io::Error) -> Reason {
     }
 }
 
-/// Whether the endpoint has neither closed a connection nor sent anything that belongs to an answer. What is TLS's
-/// own business, such as a ticket, is taken in.
+/// Whether the endpoint has neither closed the connection nor sent application data. TLS messages such as session
+/// tickets are processed.
 pub(super) fn is_idle(stream: &mut TlsStream) -> bool {
     let (socket, session) = stream.get_mut();
     let mut bytes = [0u8; 2048];

@@ -110,7 +110,7 @@ fn millis(entry: &RequestEntry<'_>) -> f64 {
     (entry.started.elapsed().as_micros() as f64) / 1000.0
 }
 
-/// Words in a fixed order; those that a client chooses are quoted and escaped.
+/// Fields in a fixed order. Those that the client controls are quoted and escaped.
 fn text(entry: &RequestEntry<'_>) -> String {
     let none = RequestSummary {
         method: "-".into(),
@@ -201,7 +201,7 @@ mod tests {
         }
     }
 
-    /// A line is one line, and nothing a client sends reaches a terminal raw.
+    /// Client input can neither break a line nor reach a terminal unescaped.
     #[test]
     fn what_a_client_sends_is_escaped() {
         let line = text(&entry());

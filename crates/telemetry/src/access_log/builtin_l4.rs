@@ -1,4 +1,4 @@
-//! The access log's lines about connections and flows below HTTP.
+//! The built-in access log's lines for L4 connections and UDP flows.
 
 use jiff::Timestamp;
 use serde_json::json;
@@ -9,7 +9,7 @@ fn millis(entry: &SessionEntry<'_>) -> f64 {
     (entry.started.elapsed().as_micros() as f64) / 1000.0
 }
 
-/// Words in a fixed order; the server name, which a client chooses, is quoted and escaped.
+/// Fields in a fixed order. The server name, which the client controls, is quoted and escaped.
 pub(super) fn text(entry: &SessionEntry<'_>) -> String {
     format!(
         "{:.3} {} {:?} - {} received={} sent={} ms={:.3} listener={} route={} endpoint={} attempts={}",
@@ -27,7 +27,7 @@ pub(super) fn text(entry: &SessionEntry<'_>) -> String {
     )
 }
 
-/// The fields of a request's line that a connection or flow has, and its server name.
+/// The fields of a request's line that apply at L4, plus the server name.
 pub(super) fn json(entry: &SessionEntry<'_>) -> String {
     json!({
         "time": format!("{:.3}", Timestamp::now()),
@@ -80,7 +80,7 @@ mod tests {
         }
     }
 
-    /// A line is one line, and nothing a client sends reaches a terminal raw.
+    /// Client input can neither break a line nor reach a terminal unescaped.
     #[test]
     fn a_server_name_is_escaped() {
         let line = text(&entry(&listener()));

@@ -16,10 +16,10 @@ use crate::entry::{RequestEntry, SessionEntry};
 use crate::otlp::Exporter;
 use crate::writer::LogWriter;
 
-/// The files that access logs are written to, by path.
+/// The open access log files, by path.
 pub struct ConfiguredLogs {
     files: ArcSwap<HashMap<Arc<str>, Arc<LogWriter>>>,
-    /// The most bytes that wait for each file.
+    /// The queue size of each file, in bytes.
     queue_bytes: usize,
     lost: Arc<AtomicU64>,
 }
@@ -31,12 +31,12 @@ impl ConfiguredLogs {
         ConfiguredLogs { files: ArcSwap::default(), queue_bytes, lost: Arc::default() }
     }
 
-    /// Starts the writer of an access log; none is standard output.
+    /// Starts the writer of an access log. `None` is standard output.
     pub(super) fn writer(&self, path: Option<&Path>) -> io::Result<LogWriter> {
         LogWriter::access_log(path, self.queue_bytes, &self.lost)
     }
 
-    /// Has the files of listeners open, and closes others.
+    /// Opens the files that these listeners log to, and closes all others.
     pub fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
         let before = self.files.load();
         let mut files = HashMap::new();
@@ -51,26 +51,29 @@ impl ConfiguredLogs {
         }
     }
 
-    /// A file that cannot be opened has its writer too, which counts its lines and tries again.
+    /// A file that cannot be opened still gets a writer, which counts lost lines and retries.
     fn start(&self, path: &str) -> Option<Arc<LogWriter>> {
-        let log = |error: &io::Error| tracing::error!(%path, %error, "an access log cannot be written");
+        let log = |error: &io::Error| tracing::error!(%path, %error, "cannot open an access log");
         let writer = self.writer(Some(Path::new(path))).inspect_err(log).ok()?;
         let _ = writer.reopen().inspect_err(log);
         Some(Arc::new(writer))
     }
 
-    /// Opens all files anew; false if there are none. One that fails does not keep the others from it.
+    /// Reopens all files after rotation. Returns false if there are none.
+    ///
+    /// # Errors
+    /// If a file cannot be opened. The others are reopened regardless.
     pub fn reopen(&self) -> io::Result<bool> {
         let results: Vec<_> = self.files.load().values().map(|writer| writer.reopen()).collect();
         results.into_iter().try_fold(false, |any, result| Ok(result? || any))
     }
 
-    /// Waits until the queued lines are written, but not past the deadline.
+    /// Waits until the queued lines are written, or until the deadline.
     pub fn flush(&self, deadline: Instant) {
         self.files.load().values().for_each(|writer| writer.flush(deadline));
     }
 
-    /// Lines that were lost, of all access logs that there have been.
+    /// The number of lines lost by all access logs, including those since removed.
     pub fn lost(&self) -> u64 {
         self.lost.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Lines by a format.
+//! Renders text and JSON log formats.
 
 use std::borrow::Cow;
 
@@ -7,10 +7,10 @@ use portcullis_model::{FormatString, LogFormat, Part};
 use super::values::Values;
 use crate::escape;
 
-/// What stands for a value that is absent.
+/// The placeholder for a missing value.
 pub(crate) const ABSENT: &str = "-";
 
-/// A line, with its line break.
+/// A log line, including its line break.
 pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
     match format {
         LogFormat::Text(format) => {
@@ -38,14 +38,14 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
     }
 }
 
-/// What a format comes to.
+/// Renders a format string, with control characters escaped.
 pub(crate) fn render(format: &FormatString, values: &Values<'_>) -> String {
     let mut rendered = String::new();
     text(format, values, &mut rendered, escape_from);
     rendered
 }
 
-/// Fills in a format. `escape` is given the line and where the last value starts in it.
+/// Appends a rendered format. `escape` receives the line and the offset of the value just written.
 fn text(format: &FormatString, values: &Values<'_>, line: &mut String, escape: impl Fn(&mut String, usize)) {
     for part in format.parts() {
         match part {
@@ -70,7 +70,7 @@ fn escape_from(line: &mut String, start: usize) {
     }
 }
 
-/// One operator alone keeps its type; everything else is text. Values are escaped by JSON's rules alone.
+/// A format that is a single operator keeps its type; any other is a string. Only JSON escaping applies.
 fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &mut Vec<u8>) {
     if let [Part::Operator { operator, length }] = format.parts() {
         if !values.write(operator, value) {
@@ -87,7 +87,7 @@ fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &m
     }
 }
 
-/// Cuts what was written since `start` to a length.
+/// Truncates what was written since `start` to `length` bytes.
 fn cut(text: &mut String, start: usize, length: Option<usize>) {
     if let Some(length) = length.filter(|length| start.saturating_add(*length) < text.len()) {
         text.truncate(text.floor_char_boundary(start.saturating_add(length)));

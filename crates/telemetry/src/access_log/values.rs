@@ -1,4 +1,4 @@
-//! What operators come to.
+//! The values of format operators, such as `%RESPONSE_CODE%`.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use portcullis_model::{Operator, Reason};
 use crate::capture::CapturedValues;
 use crate::entry::{RequestEntry, SessionEntry};
 
-/// What a line is about.
+/// The subject of a log line or span.
 pub(crate) enum Values<'r> {
     Request(&'r RequestEntry<'r>, CapturedValues<'r>),
     Session(&'r SessionEntry<'r>),
@@ -22,7 +22,7 @@ pub(crate) static HOSTNAME: LazyLock<String> =
     LazyLock::new(|| rustix::system::uname().nodename().to_string_lossy().into_owned());
 
 impl Values<'_> {
-    /// Writes an operator's value, unescaped; false if there is none.
+    /// Appends an operator's value, unescaped. Returns false if it has none.
     pub(crate) fn write(&self, operator: &Operator, into: &mut String) -> bool {
         match operator {
             Operator::Hostname => text(into, &HOSTNAME),
@@ -98,7 +98,7 @@ fn number(into: &mut String, value: u64) -> bool {
     write!(into, "{value}").is_ok()
 }
 
-/// What a client or backend chooses, which need not be UTF-8.
+/// Appends bytes from a client or backend, which may be invalid UTF-8.
 fn lossy(into: &mut String, value: &[u8]) -> bool {
     text(into, &String::from_utf8_lossy(value))
 }
@@ -121,7 +121,7 @@ fn start_time(started: Instant) -> Timestamp {
     now.checked_sub(started.elapsed()).unwrap_or(now)
 }
 
-/// Envoy's own word for an answer that came from the backend; else our reason.
+/// Envoy's `via_upstream` for a response from the backend, otherwise our reason code.
 fn details(reason: Reason) -> &'static str {
     match reason {
         Reason::Ok => "via_upstream",
@@ -138,7 +138,7 @@ fn transport_failure(into: &mut String, reason: Reason) -> bool {
     is_transport && text(into, reason.as_str())
 }
 
-/// Envoy's letters for a reason.
+/// Envoy's response flags for a reason.
 ///
 /// Source: Envoy's documentation, "Access log command operators", `%RESPONSE_FLAGS%`.
 fn flags(reason: Reason) -> &'static str {

@@ -1,5 +1,5 @@
-//! Which metrics there are. Labels have few values, all known beforehand but those of certificates and backends, which the
-//! configuration bounds.
+//! The list of metrics. Label values are fixed, except those of certificates and backends, which the configuration
+//! bounds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::writer::process_log_lost;
 /// Reads one counter of a worker.
 type Read = fn(&WorkerMetrics) -> u64;
 
-/// Counters without labels: name, help, and where each worker has its part.
+/// Counters without labels: name, help text and the per-worker counter.
 #[rustfmt::skip]
 const PLAIN: [(&str, &str, Read); 18] = [
     ("connections", "Client connections accepted.", WorkerMetrics::connections),

@@ -1,4 +1,4 @@
-//! Counters, one set per worker: each is written by its worker alone and summed when somebody asks.
+//! Per-worker counters. Each has a single writer; they are summed when metrics are read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use portcullis_model::Reason;
 
 use crate::entry::L4Protocol;
 
-/// Upper ends of the buckets of request durations, in milliseconds; one more bucket holds the rest.
+/// Upper bounds of the request duration buckets, in milliseconds. One more bucket holds the rest.
 pub(crate) const DURATION_BUCKETS: [u64; 12] = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 5000, 30_000];
 
 /// A counter with one writer: no atomic read-modify-write.
@@ -109,7 +109,7 @@ impl WorkerMetrics {
         self.connections_opened.get().saturating_sub(self.connections_closed.get())
     }
 
-    /// A connection or stream was refused before it carried a request.
+    /// Counts a connection or stream that was rejected before it carried a request.
     #[inline]
     pub fn refused(&self, reason: Reason) {
         count(&self.refused.0, reason as usize, 1);
@@ -119,7 +119,7 @@ impl WorkerMetrics {
         read(&self.refused.0, reason as usize)
     }
 
-    /// A request was answered, or ended without an answer (status 0).
+    /// Counts a finished request. `status` is 0 if there was no response.
     #[inline]
     pub fn request(&self, status: u16, version: Version, reason: Reason, took: Duration) {
         count(&self.ended.0, reason as usize, 1);
@@ -134,7 +134,7 @@ impl WorkerMetrics {
         read(&self.ended.0, reason as usize)
     }
 
-    /// A connection or flow below HTTP has ended.
+    /// Counts a finished L4 connection or UDP flow.
     #[inline]
     pub fn session(&self, protocol: L4Protocol, reason: Reason, received: u64, sent: u64) {
         if let Some(ended) = self.sessions.get(protocol as usize) {
@@ -148,7 +148,7 @@ impl WorkerMetrics {
         self.sessions.get(protocol as usize).map_or(0, |ended| read(&ended.0, reason as usize))
     }
 
-    /// Answers by the first digit of their status; 0 for requests without an answer.
+    /// Responses by the first digit of their status; class 0 is requests without a response.
     pub(crate) fn statuses(&self, class: usize) -> u64 {
         read(&self.statuses, class)
     }

@@ -1,4 +1,4 @@
-//! The metrics at one moment, summed over the workers, whoever they are told to.
+//! A snapshot of the metrics, summed over the workers and independent of the output format.
 
 use super::counters::DURATION_BUCKETS;
 
@@ -22,7 +22,7 @@ impl MetricFamily {
 /// Labels and a value.
 pub(crate) type Series = (Vec<(&'static str, String)>, u64);
 
-/// What a metric says.
+/// The type and current value of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MetricValue {
     Counter(Vec<Series>),
@@ -30,16 +30,16 @@ pub(crate) enum MetricValue {
     Durations(Durations),
 }
 
-/// A histogram of times.
+/// A histogram of durations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Durations {
-    /// How many lie in each bucket alone; the last has no end.
+    /// The count of each bucket, not cumulative. The last bucket has no upper bound.
     pub(crate) buckets: Vec<u64>,
     pub(super) micros: u64,
 }
 
 impl Durations {
-    /// The ends of the buckets, in seconds.
+    /// The upper bounds of the buckets, in seconds.
     pub(crate) fn bounds() -> impl Iterator<Item = f64> {
         DURATION_BUCKETS.into_iter().map(|millis| millis as f64 / 1e3)
     }
@@ -56,7 +56,7 @@ impl Durations {
 }
 
 impl MetricValue {
-    /// What was counted after an earlier reading.
+    /// The increase since an earlier reading. Gauges keep their current value.
     pub(crate) fn since(&self, earlier: &MetricValue) -> MetricValue {
         match (self, earlier) {
             (MetricValue::Counter(now), MetricValue::Counter(then)) => {

@@ -1,8 +1,8 @@
-//! What was taken from a controller, where there is one.
+//! Metrics of the configuration that a remote proxy receives from its controller.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counters of configuration that came over the network.
+/// Counters of received xDS messages.
 #[derive(Debug, Default)]
 pub struct XdsMetrics {
     messages: AtomicU64,
@@ -12,7 +12,7 @@ pub struct XdsMetrics {
 }
 
 impl XdsMetrics {
-    /// A message of so many bytes was taken, with so many resources, some of which are refused.
+    /// Counts one message with its size in bytes, its resources, and how many of those were rejected.
     pub fn add(&self, bytes: u64, resources: u64, refused: u64) {
         let counts = [
             (&self.messages, 1),
@@ -25,7 +25,7 @@ impl XdsMetrics {
         }
     }
 
-    /// Name, help and value of each; none where nothing was ever taken.
+    /// The name, help text and value of each counter. Empty before the first message.
     pub(crate) fn counters(&self) -> Vec<(&'static str, &'static str, u64)> {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         if read(&self.messages) == 0 {

@@ -1,4 +1,4 @@
-//! Which span a request is a part of, as the header `traceparent` says it.
+//! The `traceparent` header.
 //!
 //! Source: W3C Trace Context, §3.2.
 
@@ -6,17 +6,17 @@ use std::fmt;
 
 pub(super) const TRACEPARENT: &[u8] = b"traceparent";
 
-/// A span of a trace. Neither identifier is zero.
+/// Identifies a span within a trace. Neither ID is zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpanContext {
     pub(crate) trace: u128,
     pub(crate) span: u64,
-    /// Whether it is told to a collector.
+    /// Whether the span is exported.
     pub(crate) sampled: bool,
 }
 
 impl SpanContext {
-    /// None where the header means nothing. Later versions may say more, and are read as far as this one goes.
+    /// `None` if the header is invalid. Fields that later versions append are ignored.
     pub(super) fn read(header: &[u8]) -> Option<SpanContext> {
         let mut parts = std::str::from_utf8(header).ok()?.split('-');
         let mut number = |digits: usize| {

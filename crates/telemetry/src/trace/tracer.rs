@@ -1,4 +1,4 @@
-//! Which requests of a port are traced, and what their spans say.
+//! Sampling, and the names and attributes of spans.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::access_log::format::{ABSENT, render};
 use crate::entry::RequestEntry;
 use crate::otlp::{Collector, EXPORT_TRACES, ExportQueue, ExportTarget, OpenChannel, attribute, unix_nanos};
 
-/// What every request's span says, by the names that Envoy's have: who looks at traces need not know the engine.
+/// The attributes of every server span. They have Envoy's names, so that traces look the same on both engines.
 const DEFAULT_TAGS: [(&str, &str); 9] = [
     ("guid:x-request-id", "%REQ(X-REQUEST-ID)%"),
     ("http.method", "%REQ(:METHOD)%"),
@@ -30,7 +30,7 @@ const DEFAULT_TAGS: [(&str, &str); 9] = [
     ("user_agent", "%REQ(USER-AGENT)%"),
 ];
 
-/// The tracing of a port.
+/// The tracing configuration of a port.
 #[derive(Debug)]
 pub(crate) struct Tracer<C> {
     collector: Arc<Collector<C>>,
@@ -40,7 +40,7 @@ pub(crate) struct Tracer<C> {
     attributes: Vec<Attribute>,
 }
 
-/// What spans tell under a name: what a format comes to, or else a text.
+/// A span attribute: a format, with an optional default value.
 #[derive(Debug)]
 struct Attribute {
     name: Arc<str>,
@@ -49,7 +49,7 @@ struct Attribute {
 }
 
 impl<C> Tracer<C> {
-    /// None where nothing is traced.
+    /// `None` if tracing is off or its collector is unusable.
     pub(crate) fn new(listener: &Listener, open: OpenChannel<'_, C>) -> Option<Tracer<C>> {
         let config = listener.tuning.tracing.clone()?;
         let portcullis_model::Tracer::OpenTelemetry { headers, mut attributes, sampler } =
@@ -78,13 +78,13 @@ impl<C> Tracer<C> {
         })
     }
 
-    /// All that spans ask of a request.
+    /// The parts of all formats that spans use.
     pub(crate) fn parts(&self) -> impl Iterator<Item = &Part> {
         let formats = self.attributes.iter().flat_map(|attribute| &attribute.format);
         formats.chain([&self.names.request, &self.names.attempt]).flat_map(FormatString::parts)
     }
 
-    /// Goes on with the trace that a request names, or begins one.
+    /// Continues the request's trace, or starts a new one.
     pub(crate) fn begin(&self, head: &RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
         let trace =
@@ -103,7 +103,7 @@ impl<C> Tracer<C> {
         Trace { own, parent: parent.map(|parent| parent.span), attempts: Vec::new() }
     }
 
-    /// Tells the spans of a request that has ended.
+    /// Queues the spans of a finished request.
     pub(crate) fn export(
         &self,
         trace: &Trace,
@@ -146,7 +146,7 @@ impl<C> Tracer<C> {
 fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool {
     match sampler {
         Sampler::AlwaysOn => true,
-        // Of an identifier the last seven bytes are those that are random.
+        // Only the last seven bytes of a trace ID are guaranteed to be random.
         Sampler::ByTraceId(share) => share.takes((trace as u64) << 8),
         Sampler::ByParent(otherwise) => {
             parent.map_or_else(|| samples(otherwise, trace, None), |it| it.sampled)
@@ -169,7 +169,7 @@ impl Attribute {
         Attribute { name, format, otherwise }
     }
 
-    /// None where it comes to nothing.
+    /// `None` if the value is empty.
     fn evaluate(&self, values: &Values<'_>) -> Option<KeyValue> {
         let found = self.format.as_ref().map(|format| render(format, values));
         let found = found.filter(|text| text != ABSENT || self.otherwise.is_none());

@@ -1,4 +1,4 @@
-//! Where log lines go, and how they are written there without waiting for ever.
+//! Log destinations, and writing to them without blocking forever.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -17,7 +17,7 @@ use rustix::pipe::PIPE_BUF;
 
 /// The most that is written to a regular file at once, in bytes.
 const FILE_BATCH: usize = 64 * 1024;
-/// How long an output may take nothing before the thread checks whether its writer was dropped.
+/// How long an output may stall before the thread checks whether its writer was dropped.
 const STALL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
 /// Where log lines go.
@@ -32,8 +32,8 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// What a path stands for; none is standard output. The names of the standard streams are not opened, for the
-    /// streams may be sockets.
+    /// The destination for a path; `None` is standard output. Paths of the standard streams are not opened, because
+    /// the streams may be sockets.
     #[must_use]
     pub fn of(path: Option<&Path>) -> Destination {
         let Some(path) = path else { return Destination::Stdout };
@@ -81,7 +81,8 @@ impl Output {
         Output { destination, file: ArcSwapOption::empty(), is_regular, is_mid_line, is_abandoned }
     }
 
-    /// Opens the file anew; false if there is none. A FIFO without a reader is no error: it is opened when it has one.
+    /// Reopens the file. Returns false if there is none. A FIFO without a reader is not an error: it is opened once
+    /// it has one.
     pub(super) fn reopen(&self) -> io::Result<bool> {
         let Destination::File(path) = &self.destination else { return Ok(false) };
         match self.open(path) {
@@ -134,7 +135,7 @@ impl Output {
         let file = file.map_err(|error| WriteError { written: 0, error })?;
         self.write_to(file.as_fd(), lines, closed).inspect_err(|failure| {
             if failure.error.kind() == io::ErrorKind::BrokenPipe {
-                // The next reader may make the FIFO anew, and has seen no part of a line.
+                // The next reader may recreate the FIFO, and has not seen the partial line.
                 self.file.store(None);
                 self.is_mid_line.store(false, Ordering::Relaxed);
             }

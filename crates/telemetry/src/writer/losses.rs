@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::Destination;
 
-/// The least time between two reports about one log.
+/// The minimum interval between two reports about one log.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The losses of one log.
@@ -46,7 +46,7 @@ impl Losses {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts lines that an error has cost, or else a full queue.
+    /// Counts lines lost to `error`, or to a full queue if there is no error.
     pub(super) fn add(&self, lines: u64, error: Option<&io::Error>) {
         self.total.fetch_add(lines, Ordering::Relaxed);
         let mut state = self.state();

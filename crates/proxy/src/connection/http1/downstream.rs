@@ -16,7 +16,7 @@ use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::reason::Reason;
 use crate::stream::Stream;
-use crate::tls::Admission;
+use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
 /// Backpressure: no more is read from the endpoint while this many bytes wait for the client.
@@ -25,7 +25,7 @@ const HIGH_WATER: usize = 64 * 1024;
 /// A connection and the state of its current exchange.
 pub(super) struct Http1 {
     worker: Rc<Worker>,
-    admission: Option<Rc<Admission>>,
+    client_auth: Option<Rc<ClientAuth>>,
     stream: Stream,
     pub(super) input: InBuf,
     out: OutBuf,
@@ -51,7 +51,7 @@ impl Http1 {
         let trailers = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
         Http1 {
             worker: Rc::clone(&connection.worker),
-            admission: connection.client.admission.clone(),
+            client_auth: connection.client.client_auth.clone(),
             stream,
             input,
             out: OutBuf::new(&connection.worker.buffers),
@@ -92,7 +92,7 @@ impl Http1 {
 
     /// Whether nothing followed the request, and no TLS close_notify has to be exchanged.
     pub(super) fn is_quiet(&self) -> bool {
-        self.input.is_empty() && matches!(self.stream, Stream::Clear(_))
+        self.input.is_empty() && matches!(self.stream, Stream::Plaintext(_))
     }
 
     pub(super) fn into_stream(self) -> Stream {
@@ -106,7 +106,7 @@ impl Http1 {
     /// Ends the connection so that the client can tell that the response is truncated, even if it is delimited by
     /// the close.
     pub(super) fn abort(self) {
-        if matches!(self.stream, Stream::Clear(_)) {
+        if matches!(self.stream, Stream::Plaintext(_)) {
             self.stream.reset();
         }
     }
@@ -203,7 +203,7 @@ impl Downstream for Http1 {
         let framing = self.framing_for_client(body, head.status());
         // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
-            || self.admission.as_ref().is_some_and(|admission| admission.is_leaving())
+            || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
             || framing == Framing::UntilClose
             || !(request_ended && self.decoder.is_ended());
         let field = self.connection_field(framing);

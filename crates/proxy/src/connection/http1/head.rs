@@ -122,7 +122,7 @@ impl HeadReader<'_> {
 
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
         let limits = &self.connection.worker.shared.options.limits;
-        let leaves = self.connection.worker.draining() || self.connection.client.is_leaving();
+        let leaves = self.connection.worker.draining() || self.connection.client.is_revoked();
         if !self.begun && !self.noticed_drain && leaves {
             self.noticed_drain = true;
             self.connection.timer.set(limits.drain_idle_timeout);

@@ -12,7 +12,7 @@ use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
 use crate::buffers::READ;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
-use crate::http2::{self, Tunneled};
+use crate::http2::{self, StreamTunnel};
 use crate::reason::Reason;
 
 /// A stream and the state of its exchange.
@@ -51,8 +51,8 @@ impl Http2 {
     }
 
     /// The tunnel that the stream has become.
-    pub(super) fn into_tunnel(self) -> Option<Tunneled> {
-        Some(Tunneled::new(self.body, self.send_stream?, Bytes::new()))
+    pub(super) fn into_tunnel(self) -> Option<StreamTunnel> {
+        Some(StreamTunnel::new(self.body, self.send_stream?, Bytes::new()))
     }
 
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
@@ -85,7 +85,7 @@ impl Http2 {
         if self.ended {
             return;
         }
-        let code = code.map_or(Http2Reason::INTERNAL_ERROR, http2::passed_on);
+        let code = code.map_or(Http2Reason::INTERNAL_ERROR, http2::forwarded_reset_code);
         match &mut self.send_stream {
             Some(send_stream) => send_stream.send_reset(code),
             None => self.respond.send_reset(code),

@@ -92,7 +92,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FloodGuard<S> {
     }
 }
 
-crate::stream::writes_pass!(FloodGuard);
+crate::stream::delegate_writes!(FloodGuard);
 
 /// Finds frame boundaries in a byte stream, counts control frames and times header blocks.
 struct Frames {

@@ -124,7 +124,7 @@ impl Driver {
     /// settings changed.
     fn should_drain(&mut self) -> bool {
         let Shared { worker, address, client, .. } = &*self.shared;
-        if worker.draining() || client.borrow().is_leaving() {
+        if worker.draining() || client.borrow().is_revoked() {
             return true;
         }
         let (config, client) = (worker.config(), client.borrow());

@@ -8,26 +8,26 @@ use rustls_pki_types::CertificateDer;
 
 use super::frame::Code;
 use crate::reason::Reason;
-use crate::tls::{Admission, Chosen};
+use crate::tls::{ClientAuth, Selection};
 
 /// TLS alerts that are about a client's certificate (RFC 8446 §6.2): from `bad_certificate` to `decrypt_error`, and
 /// `certificate_required`.
 const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 
 /// A connection, its listener, and the client's admission if the listener validates certificates.
-pub(super) type Established = (Connection, Chosen, Option<Rc<Admission>>);
+pub(super) type Established = (Connection, Selection, Option<Rc<ClientAuth>>);
 
 /// Completes the handshake. The error is `None` if its reason has already been counted.
 pub(super) async fn establish(connecting: Connecting) -> Result<Established, Option<Reason>> {
     let quic = connecting.await.map_err(|error| refusal(&error))?;
-    let chosen = quic.handshake_data().and_then(|data| data.downcast::<Chosen>().ok());
+    let chosen = quic.handshake_data().and_then(|data| data.downcast::<Selection>().ok());
     let chosen = *chosen.ok_or(Some(Reason::Internal))?;
     let identity =
         quic.peer_identity().and_then(|chain| chain.downcast::<Vec<CertificateDer<'static>>>().ok());
     let chain = identity.map(|chain| *chain).unwrap_or_default();
-    let admission = chosen.tls.admit(&chosen.listener.id, &chain).transpose();
-    let admission = admission.inspect_err(|_| quic.close(Code::Internal.into(), b""))?;
-    Ok((quic, chosen, admission.map(Rc::new)))
+    let client_auth = chosen.tls.admit(&chosen.listener.id, &chain).transpose();
+    let client_auth = client_auth.inspect_err(|_| quic.close(Code::Internal.into(), b""))?;
+    Ok((quic, chosen, client_auth.map(Rc::new)))
 }
 
 /// Why a handshake failed. `None` if the TLS layer has already counted it.

@@ -77,7 +77,7 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
         }
         Some(Err(HeadFailure::Response(status, reason))) => {
             (record.status, record.reason) = (status, reason);
-            record.unread(worker.config().port(&shared.address));
+            record.unparsed(worker.config().port(&shared.address));
             http3.reject(status);
             record.count(&worker.metrics);
         }

@@ -20,11 +20,11 @@ use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::upstream::{self, LocalTarget, Place, UpstreamStream, UpstreamTunnel};
+use crate::upstream::{self, LocalTarget, StreamSlot, UpstreamStream, UpstreamTunnel};
 
 /// A stream on a shared connection.
 pub(in crate::exchange) struct Http2 {
-    place: Place,
+    place: StreamSlot,
     target: Rc<LocalTarget>,
     /// For the response head.
     limits: HeadLimits,
@@ -44,7 +44,7 @@ enum ResponseState {
 }
 
 impl Http2 {
-    pub(in crate::exchange) fn new(place: Place, target: Rc<LocalTarget>, limits: &Limits) -> Http2 {
+    pub(in crate::exchange) fn new(place: StreamSlot, target: Rc<LocalTarget>, limits: &Limits) -> Http2 {
         Http2 {
             place,
             target,

@@ -8,14 +8,14 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use portcullis_http1::Fields;
 
-use crate::budget::{Budget, Share};
+use crate::budget::{Budget, Reservation};
 
 /// The part of the body that a mirror has not read yet.
 pub(super) struct Queue(RefCell<State>);
 
 struct State {
     waiting: VecDeque<Bytes>,
-    share: Share,
+    share: Reservation,
     /// The most bytes that may be queued.
     limit: usize,
     trailers: Fields,
@@ -33,7 +33,7 @@ impl Queue {
     pub(super) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
             waiting: VecDeque::new(),
-            share: Share::of(budget),
+            share: Reservation::of(budget),
             limit,
             trailers: Fields::new(),
             ended: bodiless,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use portcullis_http1::Fields;
 
-use crate::budget::{Budget, Share};
+use crate::budget::{Budget, Reservation};
 
 /// The body from its start, as long as it may be retried and fits the limit.
 pub(super) struct ReplayBuffer {
@@ -14,7 +14,7 @@ pub(super) struct ReplayBuffer {
     whole: bool,
     data: Vec<Bytes>,
     trailers: Fields,
-    share: Share,
+    share: Reservation,
     /// The default limit per request, in bytes.
     limit: usize,
     /// The limit for this request, in bytes.
@@ -29,7 +29,7 @@ impl ReplayBuffer {
             whole: true,
             data,
             trailers,
-            share: Share::of(budget),
+            share: Reservation::of(budget),
             limit,
             allowed: limit,
         }

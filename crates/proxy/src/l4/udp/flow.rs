@@ -1,4 +1,4 @@
-//! One client's datagrams and their answers.
+//! A UDP flow: one client's datagrams and the replies to them.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -9,44 +9,44 @@ use std::sync::Arc;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
+use super::batch::{self, Batch, GroDetector};
 use super::socket::Peer;
-use super::train::{self, Train, Trains};
-use super::{BATCH, Flows};
-use crate::l4::{L4Listener, choice};
+use super::{Flows, READS_PER_YIELD};
+use crate::l4::{L4Listener, select};
 use crate::reason::Reason;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
 use crate::upstream::Cluster;
 use crate::worker::Worker;
 
-/// Datagrams that wait while an endpoint's name is resolved, and their bytes together.
-const WAITING: (usize, usize) = (16, 256 * 1024);
+/// The maximum number and total size of datagrams queued while the endpoint's name is resolved.
+const QUEUE_LIMIT: (usize, usize) = (16, 256 * 1024);
 
 pub(super) struct Flow {
-    /// The configuration that it was last found to agree with.
+    /// The configuration generation that the flow was last checked against.
     pub(super) generation: Cell<u64>,
     timer: Timer,
     state: RefCell<State>,
     received: Cell<u64>,
     sent: Cell<u64>,
-    answered: Cell<bool>,
-    /// Whether trains pass as one: towards the endpoint, and towards the client.
-    whole_up: Cell<bool>,
-    whole_down: Cell<bool>,
+    replied: Cell<bool>,
+    /// Whether GSO works towards the endpoint, and towards the client.
+    gso_upstream: Cell<bool>,
+    gso_downstream: Cell<bool>,
     end: Cell<Option<Reason>>,
     ended: Notify,
 }
 
 /// Where the datagrams go.
 enum State {
-    /// The endpoint is not there yet.
+    /// The socket to the endpoint is not open yet.
     Waiting(Vec<Vec<u8>>),
     Open {
         socket: Rc<UdpSocket>,
         cluster: Arc<Cluster>,
         target: u64,
     },
-    /// Nowhere: that is the flow's share.
+    /// The selected backend is unusable, so the flow's datagrams are dropped.
     Dropped,
 }
 
@@ -58,9 +58,9 @@ impl Flow {
             state: RefCell::new(State::Waiting(Vec::new())),
             received: Cell::new(0),
             sent: Cell::new(0),
-            answered: Cell::new(false),
-            whole_up: Cell::new(true),
-            whole_down: Cell::new(true),
+            replied: Cell::new(false),
+            gso_upstream: Cell::new(true),
+            gso_downstream: Cell::new(true),
             end: Cell::new(None),
             ended: Notify::new(),
         };
@@ -68,8 +68,8 @@ impl Flow {
         flow
     }
 
-    pub(super) fn is_answered(&self) -> bool {
-        self.answered.get()
+    pub(super) fn has_reply(&self) -> bool {
+        self.replied.get()
     }
 
     /// Ends the flow, for this reason.
@@ -78,8 +78,8 @@ impl Flow {
         self.ended.notify_one();
     }
 
-    /// Whether the route that serves now would lead it where it leads.
-    pub(super) fn is_led_by(&self, listener: &L4Listener) -> bool {
+    /// Whether the listener's current route still includes the flow's endpoint.
+    pub(super) fn is_routed_by(&self, listener: &L4Listener) -> bool {
         match &*self.state.borrow() {
             State::Waiting(_) => true,
             State::Dropped => false,
@@ -90,34 +90,34 @@ impl Flow {
         }
     }
 
-    /// Somebody said something: the flow lasts for another while.
+    /// Restarts the idle timeout.
     pub(super) fn touch(&self, worker: &Worker) {
         let limits = &worker.shared.options.limits;
         let idle = limits.udp_idle_timeout;
         self.timer.set(if worker.draining() { idle.min(limits.drain_idle_timeout) } else { idle });
     }
 
-    /// Passes a datagram of the client on, or keeps it until it can be; false if the endpoint has gone.
-    pub(super) fn forward(&self, flows: &Flows, train: Train<'_>) -> bool {
+    /// Forwards or queues datagrams from the client. Returns false if the endpoint is gone.
+    pub(super) fn forward(&self, flows: &Flows, batch: Batch<'_>) -> bool {
         self.touch(&flows.worker);
-        self.received.set(self.received.get() + train.bytes().len() as u64);
+        self.received.set(self.received.get() + batch.bytes().len() as u64);
         let lost = match &mut *self.state.borrow_mut() {
-            State::Waiting(kept) => train.datagrams().filter(|datagram| !keep(kept, datagram)).count() as u64,
-            State::Open { socket, .. } => match train::try_send(socket, train, &self.whole_up, None) {
-                // What the endpoint's machine said to an earlier one.
+            State::Waiting(kept) => batch.datagrams().filter(|datagram| !keep(kept, datagram)).count() as u64,
+            State::Open { socket, .. } => match batch::try_send(socket, batch, &self.gso_upstream, None) {
+                // An ICMP error for an earlier datagram.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                     self.end(Reason::ConnectRefused);
                     return false;
                 }
-                sent => sent.unwrap_or_else(|_| train.count()),
+                sent => sent.unwrap_or_else(|_| batch.count()),
             },
-            State::Dropped => train.count(),
+            State::Dropped => batch.count(),
         };
         flows.worker.metrics.datagrams_dropped.add(lost);
         true
     }
 
-    /// Leads to an endpoint from now on; what has waited goes first.
+    /// Attaches the endpoint's socket and sends the queued datagrams.
     fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
         let open = State::Open { socket: Rc::clone(socket), cluster, target };
         let State::Waiting(waited) = self.state.replace(open) else { return };
@@ -126,9 +126,9 @@ impl Flow {
     }
 }
 
-/// Keeps a datagram if there is room for it; whether there was.
+/// Queues a datagram, and returns whether there was room.
 fn keep(kept: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
-    let (count, bytes) = WAITING;
+    let (count, bytes) = QUEUE_LIMIT;
     let room = kept.len() < count && kept.iter().map(Vec::len).sum::<usize>() < bytes;
     if room {
         kept.push(datagram.to_vec());
@@ -148,9 +148,9 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
         reason = served => reason,
         () = poll_fn(|cx| flow.timer.poll_expired(cx)) => Reason::Idle,
     };
-    // A flow knows no other end than silence; what was answered has gone well.
+    // A flow normally ends by timeout, which counts as success if there was a reply.
     record.reason = match flow.end.get().unwrap_or(reason) {
-        Reason::Idle if flow.is_answered() => Reason::Ok,
+        Reason::Idle if flow.has_reply() => Reason::Ok,
         reason => reason,
     };
     if let Some(endpoint) = &record.endpoint {
@@ -176,25 +176,25 @@ async fn serve(
     record: &mut SessionRecord,
 ) -> Reason {
     let worker = &flows.worker;
-    let cluster = choice::backend(&listener, None, worker, record);
-    drop(listener); // a flow holds a configuration only while it looks at it
+    let cluster = select::backend(&listener, None, worker, record);
+    drop(listener); // do not keep the configuration alive for the whole flow
     let opened = match cluster {
-        Ok(cluster) => choice::datagrams(worker, &cluster, record).await.map(|opened| (opened, cluster)),
+        Ok(cluster) => select::datagrams(worker, &cluster, record).await.map(|opened| (opened, cluster)),
         Err(reason) => Err(reason),
     };
     match opened {
         Ok(((socket, target), cluster)) => {
             let socket = Rc::new(socket);
-            // Only now does the runtime know that the new socket has room.
+            // The runtime must first learn that the new socket is writable.
             if socket.writable().await.is_err() {
                 return Reason::UpstreamReset;
             }
             flow.open(flows, &socket, cluster, target);
-            answers(flows, peer, flow, &socket).await
+            relay_replies(flows, peer, flow, &socket).await
         }
         Err(reason) => {
             record.log_failure(reason, worker);
-            // Its share is dropped to its end, or another try would be another share.
+            // Keep dropping until the flow times out; a new flow would select another backend and skew the weights.
             if let State::Waiting(waited) = flow.state.replace(State::Dropped) {
                 worker.metrics.datagrams_dropped.add(waited.len() as u64);
             }
@@ -204,21 +204,21 @@ async fn serve(
     }
 }
 
-/// Passes answers on until the endpoint is gone.
-async fn answers(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocket) -> Reason {
-    let trains = Trains::new();
+/// Relays replies until the endpoint is gone.
+async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocket) -> Reason {
+    let gro = GroDetector::new();
     loop {
-        trains.pause();
+        gro.pause();
         if socket.readable().await.is_err() {
             return Reason::UpstreamReset;
         }
-        for _ in 0..BATCH {
-            match answer(flows, peer, flow, socket, &trains) {
+        for _ in 0..READS_PER_YIELD {
+            match relay_reply(flows, peer, flow, socket, &gro) {
                 Ok(None) => {}
                 Ok(Some((waits, size))) => {
-                    let train = Train::new(&waits, size);
-                    let sent = flows.socket.send(train, &flow.whole_down, peer).await;
-                    let lost = sent.unwrap_or_else(|_| train.count());
+                    let batch = Batch::new(&waits, size);
+                    let sent = flows.socket.send(batch, &flow.gso_downstream, peer).await;
+                    let lost = sent.unwrap_or_else(|_| batch.count());
                     flows.worker.metrics.datagrams_dropped.add(lost);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -232,29 +232,29 @@ async fn answers(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocket) -> 
     }
 }
 
-/// Passes an answer on; one for which there is no room comes back, with the size of its datagrams.
-fn answer(
+/// Relays one batch of replies. If the socket would block, returns the batch and its segment size.
+fn relay_reply(
     flows: &Flows,
     peer: Peer,
     flow: &Flow,
     socket: &UdpSocket,
-    trains: &Trains<()>,
+    gro: &GroDetector<()>,
 ) -> io::Result<Option<(Vec<u8>, usize)>> {
     let mut buffer = flows.buffer.borrow_mut();
-    let train = if trains.are_given() {
-        train::try_receive(socket, &mut buffer)?.train
+    let batch = if gro.is_enabled() {
+        batch::try_receive(socket, &mut buffer)?.batch
     } else {
-        train::try_receive_one(socket, &mut buffer)?
+        batch::try_receive_one(socket, &mut buffer)?
     };
-    trains.note(socket, (), train.size());
+    gro.note(socket, (), batch.size());
     flow.touch(&flows.worker);
-    flow.answered.set(true);
-    flow.sent.set(flow.sent.get() + train.bytes().len() as u64);
-    let lost = match flows.socket.try_send(train, &flow.whole_down, peer) {
+    flow.replied.set(true);
+    flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);
+    let lost = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            return Ok(Some((train.bytes().to_vec(), train.size())));
+            return Ok(Some((batch.bytes().to_vec(), batch.size())));
         }
-        sent => sent.unwrap_or_else(|_| train.count()),
+        sent => sent.unwrap_or_else(|_| batch.count()),
     };
     flows.worker.metrics.datagrams_dropped.add(lost);
     Ok(None)

@@ -1,5 +1,4 @@
-//! The socket of a UDP listener: answers leave from the address that was asked, also where it has every address of the
-//! machine.
+//! The socket of a UDP listener. Replies are sent from the address that the client used, even on a wildcard socket.
 
 use std::cell::Cell;
 use std::io;
@@ -8,68 +7,68 @@ use std::net::{IpAddr, SocketAddr};
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::UdpSocket;
 
-use super::train::{self, Buffer, Train, Trains};
+use super::batch::{self, Batch, Buffer, GroDetector};
 
-/// Whose datagrams they are.
+/// The key of a flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
     pub(super) client: SocketAddr,
-    /// The address that it has sent to, where the socket has more than one.
-    pub(super) asked: Option<IpAddr>,
+    /// The destination address that the client used, on a wildcard socket.
+    pub(super) destination: Option<IpAddr>,
 }
 
 pub(super) struct Socket {
     socket: UdpSocket,
-    /// The socket has every address, and tells which one was asked.
-    everywhere: bool,
-    trains: Trains<SocketAddr>,
+    /// The socket is bound to a wildcard address, and reports each datagram's destination.
+    is_wildcard: bool,
+    gro: GroDetector<SocketAddr>,
 }
 
 impl Socket {
     pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Socket> {
         let local = socket.local_addr()?;
-        let everywhere = local.ip().is_unspecified();
-        if everywhere {
+        let is_wildcard = local.ip().is_unspecified();
+        if is_wildcard {
             match local {
                 SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true)?,
                 SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?,
             }
         }
-        Ok(Socket { socket: UdpSocket::from_std(socket)?, everywhere, trains: Trains::new() })
+        Ok(Socket { socket: UdpSocket::from_std(socket)?, is_wildcard, gro: GroDetector::new() })
     }
 
     pub(super) async fn readable(&self) -> io::Result<()> {
         self.socket.readable().await
     }
 
-    /// What comes next does not come right after what has.
+    /// Marks the end of a burst, for GRO detection.
     pub(super) fn pause(&self) {
-        self.trains.pause();
+        self.gro.pause();
     }
 
-    /// What a client has sent.
-    pub(super) fn try_receive<'b>(&self, buffer: &'b mut Buffer) -> io::Result<(Train<'b>, Peer)> {
-        let (train, peer) = if self.everywhere || self.trains.are_given() {
-            let came = train::try_receive(&self.socket, buffer)?;
-            let client = came.from.ok_or(io::ErrorKind::InvalidData)?;
-            (came.train, Peer { client, asked: came.asked })
+    /// Receives datagrams from a client.
+    pub(super) fn try_receive<'b>(&self, buffer: &'b mut Buffer) -> io::Result<(Batch<'b>, Peer)> {
+        let (batch, peer) = if self.is_wildcard || self.gro.is_enabled() {
+            let received = batch::try_receive(&self.socket, buffer)?;
+            let client = received.from.ok_or(io::ErrorKind::InvalidData)?;
+            (received.batch, Peer { client, destination: received.destination })
         } else {
-            let (train, client) = train::try_receive_one_from(&self.socket, buffer)?;
-            (train, Peer { client, asked: None })
+            let (batch, client) = batch::try_receive_one_from(&self.socket, buffer)?;
+            (batch, Peer { client, destination: None })
         };
-        self.trains.note(&self.socket, peer.client, train.size());
-        Ok((train, peer))
+        self.gro.note(&self.socket, peer.client, batch.size());
+        Ok((batch, peer))
     }
 
-    /// Sends an answer if there is room for it, as [`train::try_send`] does.
-    pub(super) fn try_send(&self, train: Train<'_>, whole: &Cell<bool>, peer: Peer) -> io::Result<u64> {
-        train::try_send(&self.socket, train, whole, Some(peer))
+    /// Sends a reply without blocking; see [`batch::try_send`].
+    pub(super) fn try_send(&self, batch: Batch<'_>, use_gso: &Cell<bool>, peer: Peer) -> io::Result<u64> {
+        batch::try_send(&self.socket, batch, use_gso, Some(peer))
     }
 
-    /// The same; waits for room if there is none.
-    pub(super) async fn send(&self, train: Train<'_>, whole: &Cell<bool>, peer: Peer) -> io::Result<u64> {
+    /// Sends a reply, waiting until the socket is writable.
+    pub(super) async fn send(&self, batch: Batch<'_>, use_gso: &Cell<bool>, peer: Peer) -> io::Result<u64> {
         loop {
-            match self.try_send(train, whole, peer) {
+            match self.try_send(batch, use_gso, peer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.socket.writable().await?,
                 sent => return sent,
             }

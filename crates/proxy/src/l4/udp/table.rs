@@ -1,42 +1,42 @@
-//! Which clients have a flow, and which flow makes room for another.
+//! The bounded table of UDP flows, and its eviction policy.
 
 use std::collections::VecDeque;
 use std::hash::Hash;
 
 use hashbrown::HashMap;
 
-/// The flows of a socket by their clients, as many as its limit at most.
+/// The flows of a socket by client, up to a limit.
 ///
-/// Where there is no room for a flow, the oldest that had no answer yet makes it: a flood of forged addresses must not
-/// keep clients out whom nobody has answered so far, nor end those who were answered.
+/// When it is full, the oldest flow without a reply is evicted. A flood of spoofed addresses must neither keep new
+/// clients out nor end established flows.
 #[derive(Debug)]
 pub struct FlowTable<K, F> {
     limit: usize,
     flows: HashMap<K, Numbered<F>, foldhash::fast::RandomState>,
-    /// Those that had no answer when they began, the oldest first; some have ended, or have one by now.
+    /// Candidates for eviction, oldest first. Some may since have ended or received a reply.
     unanswered: VecDeque<(K, u64)>,
     begun: u64,
 }
 
-/// A flow, and its place among all that have begun: another flow of the same client has another one.
+/// A flow with a sequence number, which distinguishes it from other flows of the same client.
 #[derive(Debug)]
 struct Numbered<F> {
     number: u64,
     flow: F,
 }
 
-/// A flow has begun.
+/// The result of inserting a flow.
 #[derive(Debug)]
 pub struct Begun<F> {
-    /// The new one.
+    /// The new flow.
     pub flow: F,
-    /// The one that is no longer in the table for it, and is to end.
+    /// The flow that it evicted or replaced, which the caller must end.
     pub displaced: Option<F>,
 }
 
-/// Every flow has had an answer, so that none makes room.
+/// The table is full, and no flow can be evicted because all have had replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("as many flows as there may be")]
+#[error("the flow table is full")]
 pub struct FlowsFull;
 
 impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
@@ -69,45 +69,44 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
         self.flows.is_empty()
     }
 
-    /// Begins a client's flow in place of the one that it may have; `is_answered` says of a flow whether it had an
-    /// answer, which stays so.
+    /// Inserts a client's flow, replacing any that it has. `has_reply` tells whether a flow has had a reply, and
+    /// must not revert to false.
     ///
-    /// # Errors
-    /// When there is no room, and none can be made.
+    /// If the table is full and no flow can be evicted.
     pub fn begin(
         &mut self,
         client: K,
         make: impl FnOnce() -> F,
-        is_answered: impl Fn(&F) -> bool,
+        has_reply: impl Fn(&F) -> bool,
     ) -> Result<Begun<F>, FlowsFull> {
         let own = self.flows.remove(&client).map(|own| own.flow);
-        let displaced = if own.is_none() { self.make_room(&is_answered)? } else { own };
+        let displaced = if own.is_none() { self.make_room(&has_reply)? } else { own };
         let flow = make();
         self.begun += 1;
         self.flows.insert(client, Numbered { number: self.begun, flow: flow.clone() });
         self.unanswered.push_back((client, self.begun));
         if self.unanswered.len() > self.limit.saturating_mul(2) {
             self.unanswered
-                .retain(|(client, number)| is_unanswered(&self.flows, client, *number, &is_answered));
+                .retain(|(client, number)| is_unanswered(&self.flows, client, *number, &has_reply));
         }
         Ok(Begun { flow, displaced })
     }
 
-    /// Takes a client's flow out, if it still is the one that `is_it` knows; whether it was.
-    pub fn end(&mut self, client: &K, is_it: impl Fn(&F) -> bool) -> bool {
-        let there = self.get(client).is_some_and(is_it);
+    /// Removes a client's flow if `matches` matches it, and returns whether it did.
+    pub fn end(&mut self, client: &K, matches: impl Fn(&F) -> bool) -> bool {
+        let there = self.get(client).is_some_and(matches);
         if there {
             self.flows.remove(client);
         }
         there
     }
 
-    fn make_room(&mut self, is_answered: impl Fn(&F) -> bool) -> Result<Option<F>, FlowsFull> {
+    fn make_room(&mut self, has_reply: impl Fn(&F) -> bool) -> Result<Option<F>, FlowsFull> {
         if self.flows.len() < self.limit {
             return Ok(None);
         }
         while let Some((client, number)) = self.unanswered.pop_front() {
-            if is_unanswered(&self.flows, &client, number, &is_answered) {
+            if is_unanswered(&self.flows, &client, number, &has_reply) {
                 return Ok(self.flows.remove(&client).map(|oldest| oldest.flow));
             }
         }
@@ -115,27 +114,27 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     }
 }
 
-/// Whether the client's flow is still the one of this number, and had no answer so far.
+/// Whether the client's flow still has this number and has had no reply.
 fn is_unanswered<K: Eq + Hash, F>(
     flows: &HashMap<K, Numbered<F>, foldhash::fast::RandomState>,
     client: &K,
     number: u64,
-    is_answered: impl Fn(&F) -> bool,
+    has_reply: impl Fn(&F) -> bool,
 ) -> bool {
-    flows.get(client).is_some_and(|known| known.number == number && !is_answered(&known.flow))
+    flows.get(client).is_some_and(|known| known.number == number && !has_reply(&known.flow))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn begin(table: &mut FlowTable<u8, u8>, client: u8, answered: &[u8]) -> Result<Option<u8>, FlowsFull> {
-        let begun = table.begin(client, || client, |flow| answered.contains(flow));
+    fn begin(table: &mut FlowTable<u8, u8>, client: u8, replied: &[u8]) -> Result<Option<u8>, FlowsFull> {
+        let begun = table.begin(client, || client, |flow| replied.contains(flow));
         begun.map(|begun| begun.displaced)
     }
 
     #[test]
-    fn the_oldest_without_an_answer_makes_room() {
+    fn the_oldest_flow_without_a_reply_is_evicted() {
         let mut table = FlowTable::new(3);
         for client in [1, 2, 3] {
             assert_eq!(begin(&mut table, client, &[]), Ok(None));
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_that_of_the_flow_that_ends() {
+    fn ending_a_replaced_flow_keeps_its_replacement() {
         let mut table = FlowTable::new(1);
         table.begin("client", || 1, |_| false).unwrap();
         assert_eq!(table.begin("client", || 2, |_| false).unwrap().displaced, Some(1));

@@ -1,4 +1,4 @@
-//! An endpoint's siblings: the endpoints of one port of one Service, or of a `Backend`.
+//! The endpoints of one Service port, or of one `Backend`.
 
 #[cfg(test)]
 mod tests;
@@ -8,27 +8,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use portcullis_model::{EndpointState, Endpoints, EndpointsKey, Locality, Selection};
 
-use super::{Health, Policy, Standing, seconds};
+use super::{Health, HealthPolicy, HealthState, seconds};
 use crate::clock::Clock;
 
-/// What all sets count together.
+/// Counters shared by all sets.
 #[derive(Debug, Default)]
 pub(crate) struct Totals {
-    /// Endpoints that were shut out.
+    /// The number of ejections.
     pub(crate) ejections: AtomicU64,
-    /// Endpoints that would have been, were they not the rest.
+    /// Ejections skipped because too few endpoints would have remained.
     pub(crate) spared: AtomicU64,
 }
 
-/// The endpoints of a backend, whoever speaks to them. At most half of those that take requests are shut out, so that
-/// a fault of the network, or of what they all depend on, takes nothing away; and a single endpoint never is.
+/// The endpoints of a backend, across all protocols. At most half of the active ones are ejected, so that a fault
+/// in the network or in a shared dependency cannot remove them all. A single endpoint is never ejected.
 #[derive(Debug)]
 pub(crate) struct EndpointSet {
     pub(super) key: EndpointsKey,
-    policy: Policy,
+    policy: HealthPolicy,
     clock: Clock,
     totals: Arc<Totals>,
-    /// Locked when the configuration changes, and when an endpoint has failed as often as is enough to shut it out.
+    /// Locked on configuration changes, and when an endpoint reaches the failure threshold.
     state: Mutex<State>,
     this: Weak<EndpointSet>,
 }
@@ -47,16 +47,16 @@ pub(super) struct Member {
     /// It takes requests now.
     pub(super) used: bool,
     pub(super) state: EndpointState,
-    /// How often it was shut out, of late.
+    /// The number of recent ejections.
     times: u32,
-    /// Until when it was.
+    /// When the last ejection ends or ended.
     until: u64,
 }
 
 impl EndpointSet {
     pub(super) fn new(
         key: EndpointsKey,
-        policy: Policy,
+        policy: HealthPolicy,
         clock: Clock,
         totals: &Arc<Totals>,
     ) -> Arc<EndpointSet> {
@@ -71,21 +71,20 @@ impl EndpointSet {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nothing is left half-way: each change is of one word, or of a whole list.
+        // A panic cannot leave the state inconsistent: each change replaces one word or a whole list.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes over what the configuration says. An endpoint that stays keeps what is known of it; one that joins others
-    /// has a slow start.
+    /// Applies new endpoints. Existing ones keep their health; one that joins others gets a slow start.
     pub(crate) fn update(&self, endpoints: &Arc<Endpoints>, at: &Locality) {
         let mut state = self.state();
         if state.at == *at && state.endpoints.as_ref().is_some_and(|known| Arc::ptr_eq(known, endpoints)) {
             return;
         }
         let joins = state.members.iter().any(|member| member.used);
-        let standing = match joins && self.policy.slow_start > 0 {
-            true => Standing::Warming { since: self.clock.now() },
-            false => Standing::Well,
+        let initial = match joins && self.policy.slow_start > 0 {
+            true => HealthState::SlowStart { since: self.clock.now() },
+            false => HealthState::Healthy,
         };
         let selection = Selection::of(endpoints, at);
         let mut known = std::mem::take(&mut state.members).into_iter().peekable();
@@ -95,27 +94,27 @@ impl EndpointSet {
             match known.next_if(|member| member.health.address == *address) {
                 Some(member) => Member { used, state: endpoint.state, ..member },
                 None => {
-                    let health = Arc::new(Health::new(address, standing, self.policy, &self.this));
+                    let health = Arc::new(Health::new(address, initial, self.policy, &self.this));
                     Member { health, used, state: endpoint.state, times: 0, until: 0 }
                 }
             }
         });
         state.members = members.collect();
         (state.endpoints, state.at) = (Some(Arc::clone(endpoints)), at.clone());
-        self.keep_the_floor(&state);
+        self.enforce_ejection_limit(&state);
     }
 
-    /// Where more than half of what is left are shut out, all are used.
-    fn keep_the_floor(&self, state: &State) {
+    /// Ends all ejections if more than half of the remaining endpoints are ejected.
+    fn enforce_ejection_limit(&self, state: &State) {
         let now = self.clock.now();
         if state.ejected(now) > state.used().count() / 2 {
-            tracing::warn!(backend = %self.key, "too few endpoints are left: those that were shut out are used again");
+            tracing::warn!(backend = %self.key, "too few endpoints remain; ending all ejections");
             let ejected = state.used().filter(|member| member.is_ejected(now));
-            ejected.for_each(|member| member.health.set_standing(Standing::Well));
+            ejected.for_each(|member| member.health.set_state(HealthState::Healthy));
         }
     }
 
-    /// Shuts an endpoint out, unless too many are.
+    /// Ejects an endpoint, unless too many are ejected already.
     pub(super) fn eject(&self, health: &Health) {
         let mut state = self.state();
         let now = self.clock.now();
@@ -125,19 +124,19 @@ impl EndpointSet {
         let Some(member) = found.filter(|member| member.used && !member.is_ejected(now)) else { return };
         if is_full {
             self.totals.spared.fetch_add(1, Ordering::Relaxed);
-            tracing::debug!(backend = %self.key, endpoint = %health.address, "an endpoint fails, and too few are left");
+            tracing::debug!(backend = %self.key, endpoint = %health.address, "not ejecting a failing endpoint, because too few would remain");
             return;
         }
         if now >= member.until.saturating_add(self.policy.max_ejection) {
-            member.times = 0; // it did well for long
+            member.times = 0; // it has been healthy for long enough
         }
         let time = self.policy.ejection.saturating_mul(1 << member.times).min(self.policy.max_ejection);
         member.times = member.times.saturating_add(1).min(32);
         member.until = now.saturating_add(time);
-        health.set_standing(Standing::Ejected { until: member.until });
+        health.set_state(HealthState::Ejected { until: member.until });
         self.totals.ejections.fetch_add(1, Ordering::Relaxed);
         let seconds = seconds(time);
-        tracing::warn!(backend = %self.key, endpoint = %health.address, seconds, "an endpoint that fails is shut out");
+        tracing::warn!(backend = %self.key, endpoint = %health.address, seconds, "ejected an endpoint after consecutive failures");
     }
 
     /// Every endpoint, in the order of the addresses.
@@ -145,7 +144,7 @@ impl EndpointSet {
         self.state().members.clone()
     }
 
-    /// What is known of every endpoint, and whether it takes requests.
+    /// The health of every endpoint, and whether it takes requests.
     pub(crate) fn healths(&self) -> Vec<(Arc<Health>, bool)> {
         self.members().into_iter().map(|member| (member.health, member.used)).collect()
     }
@@ -163,16 +162,16 @@ impl State {
 
 impl Member {
     fn is_ejected(&self, now: u64) -> bool {
-        matches!(self.standing(), Standing::Ejected { until } if until > now)
+        matches!(self.state(), HealthState::Ejected { until } if until > now)
     }
 
-    /// Without letting it in, if its time outside is over.
-    fn standing(&self) -> Standing {
-        Standing::unpack(self.health.standing.load(Ordering::Relaxed))
+    /// The stored state, without ending an expired ejection.
+    fn state(&self) -> HealthState {
+        HealthState::unpack(self.health.state.load(Ordering::Relaxed))
     }
 
-    /// What it has become by a time, in the clock's milliseconds.
-    pub(super) fn standing_at(&self, now: u64) -> Standing {
-        self.standing().at(now, self.health.policy.slow_start)
+    /// The state at `now`, in the clock's milliseconds.
+    pub(super) fn state_at(&self, now: u64) -> HealthState {
+        self.state().at(now, self.health.policy.slow_start)
     }
 }

@@ -1,4 +1,4 @@
-//! All endpoints that rules lead to.
+//! The health of all endpoints in the configuration.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,38 +7,38 @@ use hashbrown::HashMap;
 use portcullis_model::{EndpointAddress, EndpointState, EndpointsKey};
 
 use super::set::Totals;
-use super::{EndpointSet, Policy, Standing, seconds};
+use super::{EndpointSet, HealthPolicy, HealthState, seconds};
 use crate::clock::Clock;
 use crate::limits::Limits;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// The endpoints of all backends. Never locked on a request's way.
+/// The endpoint sets of all backends. The request path never takes its lock.
 #[derive(Debug)]
 pub(crate) struct EndpointSets {
-    policy: Policy,
+    policy: HealthPolicy,
     clock: Clock,
     totals: Arc<Totals>,
     sets: Mutex<Map<EndpointsKey, Arc<EndpointSet>>>,
 }
 
-/// An endpoint as the admin endpoint shows it.
+/// An endpoint's status, for the admin endpoint and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct EndpointStatus {
     pub(crate) address: EndpointAddress,
     pub(crate) state: EndpointState,
-    /// It takes requests, unless it is shut out.
+    /// It takes requests unless it is ejected.
     pub(crate) used: bool,
-    /// For how many more seconds it is shut out.
+    /// The remaining ejection time, in seconds.
     pub(crate) ejected: Option<u64>,
-    /// It has a slow start.
+    /// It is in slow start.
     pub(crate) warming: bool,
 }
 
 impl EndpointSets {
     pub(crate) fn new(limits: &Limits, clock: &Clock) -> EndpointSets {
         EndpointSets {
-            policy: Policy::new(limits),
+            policy: HealthPolicy::new(limits),
             clock: clock.clone(),
             totals: Arc::default(),
             sets: Mutex::default(),
@@ -56,38 +56,38 @@ impl EndpointSets {
         Arc::clone(sets.entry_ref(key).or_insert_with(new))
     }
 
-    /// Forgets those of a backend that no rule leads to any more.
+    /// Removes a backend that no rule uses any more.
     pub(crate) fn forget(&self, key: &EndpointsKey) {
         self.sets().remove(key);
     }
 
-    /// How often endpoints were shut out, and how often one was not because too few would have been left.
+    /// The number of ejections, and of those skipped because too few endpoints would have remained.
     pub(crate) fn totals(&self) -> (u64, u64) {
         (self.totals.ejections.load(Ordering::Relaxed), self.totals.spared.load(Ordering::Relaxed))
     }
 
-    /// Every endpoint of every backend, in order.
-    pub(crate) fn seen(&self) -> Vec<(EndpointsKey, Vec<Seen>)> {
+    /// The status of every endpoint, sorted by backend and address.
+    pub(crate) fn statuses(&self) -> Vec<(EndpointsKey, Vec<EndpointStatus>)> {
         let mut sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
         sets.sort_by(|one, other| one.key.cmp(&other.key));
-        sets.iter().map(|set| (set.key.clone(), self.seen_of(set))).collect()
+        sets.iter().map(|set| (set.key.clone(), self.statuses_of(set))).collect()
     }
 
-    fn seen_of(&self, set: &EndpointSet) -> Vec<Seen> {
+    fn statuses_of(&self, set: &EndpointSet) -> Vec<EndpointStatus> {
         let now = self.clock.now();
-        let seen = set.members().into_iter().map(|member| {
-            let standing = member.standing_at(now);
-            Seen {
+        let statuses = set.members().into_iter().map(|member| {
+            let state = member.state_at(now);
+            EndpointStatus {
                 address: member.health.address.clone(),
                 state: member.state,
                 used: member.used,
-                ejected: match standing {
-                    Standing::Ejected { until } => Some(seconds(until.saturating_sub(now))),
+                ejected: match state {
+                    HealthState::Ejected { until } => Some(seconds(until.saturating_sub(now))),
                     _ => None,
                 },
-                warming: matches!(standing, Standing::Warming { .. }),
+                warming: matches!(state, HealthState::SlowStart { .. }),
             }
         });
-        seen.collect()
+        statuses.collect()
     }
 }

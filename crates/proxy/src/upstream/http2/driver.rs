@@ -1,4 +1,4 @@
-//! The task of a connection: it moves the frames of all streams, and finds out when the endpoint has died silently.
+//! The task that drives an HTTP/2 connection and detects a dead endpoint.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -9,16 +9,16 @@ use bytes::Bytes;
 use h2::client::Connection;
 use h2::{Ping, PingPong};
 
-use super::{Link, Settings};
+use super::{Http2Connection, Settings};
 use crate::error::ProxyError;
-use crate::http2::Pulse;
+use crate::http2::Keepalive;
 use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::upstream::connect;
 use crate::upstream::connection::UpstreamStream;
 
-/// Waits for the endpoint's settings: they come before its answer to a ping.
-pub(super) async fn settle(
+/// Waits for the endpoint's SETTINGS, which precede its reply to a PING.
+pub(super) async fn await_settings(
     connection: &mut Connection<UpstreamStream, Bytes>,
     pings: &mut PingPong,
 ) -> Result<(), ProxyError> {
@@ -33,21 +33,21 @@ pub(super) async fn settle(
     .await
 }
 
-/// Serves a connection until it ends, or nobody holds it and its last stream has ended.
+/// Drives a connection until it closes, or until it is unreferenced and its last stream has ended.
 pub(super) async fn drive(
     mut connection: Connection<UpstreamStream, Bytes>,
     pings: Option<PingPong>,
-    link: Weak<Link>,
+    link: Weak<Http2Connection>,
     settings: Settings,
     timer: Timer,
 ) {
-    let mut pulse = Pulse::new(pings, settings.ping, settings.ping_timeout, timer);
+    let mut keepalive = Keepalive::new(pings, settings.ping, settings.ping_timeout, timer);
     let silent = || link.upgrade().and_then(|link| link.silent());
     poll_fn(|cx| {
         if Pin::new(&mut connection).poll(cx).is_ready() {
             return Poll::Ready(());
         }
-        pulse.as_mut().map_or(Poll::Pending, |pulse| pulse.poll(cx, silent))
+        keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent))
     })
     .await;
     if let Some(link) = link.upgrade() {

@@ -1,4 +1,4 @@
-//! One connection is opened at a time: the requests that come meanwhile wait for it.
+//! Opens one connection at a time. Requests that arrive meanwhile wait for it.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -9,53 +9,53 @@ use crate::error::ProxyError;
 
 /// A connection that is being opened.
 #[derive(Default)]
-pub(in crate::upstream) struct Opening {
+pub(in crate::upstream) struct PendingConnection {
     failed: Cell<Option<ProxyError>>,
     ended: Cell<bool>,
-    told: Notify,
+    done: Notify,
 }
 
 /// The connection that is being opened now, if any.
-pub(super) type Slot = RefCell<Option<Rc<Opening>>>;
+pub(super) type Slot = RefCell<Option<Rc<PendingConnection>>>;
 
-/// What a request does that found no place.
-pub(in crate::upstream) enum Turn<'l> {
+/// What a request does when no connection has capacity.
+pub(in crate::upstream) enum OpenDecision<'l> {
     /// It opens a connection.
     Open(Opener<'l>),
-    /// It waits for the one that another opens.
-    Wait(Rc<Opening>),
+    /// It waits for the one that another request is opening.
+    Wait(Rc<PendingConnection>),
 }
 
-/// The right to open a connection; when it goes, however that is, those who wait look again.
+/// Permission to open a connection. Dropping it wakes the waiting requests.
 pub(in crate::upstream) struct Opener<'l> {
-    held: Option<(&'l Slot, Rc<Opening>)>,
+    held: Option<(&'l Slot, Rc<PendingConnection>)>,
 }
 
-impl Opening {
-    pub(super) fn turn(slot: &Slot) -> Turn<'_> {
+impl PendingConnection {
+    pub(super) fn turn(slot: &Slot) -> OpenDecision<'_> {
         let mut current = slot.borrow_mut();
         match &*current {
-            Some(opening) => Turn::Wait(Rc::clone(opening)),
+            Some(opening) => OpenDecision::Wait(Rc::clone(opening)),
             None => {
                 let opening = Rc::clone(current.insert(Rc::default()));
-                Turn::Open(Opener { held: Some((slot, opening)) })
+                OpenDecision::Open(Opener { held: Some((slot, opening)) })
             }
         }
     }
 
-    /// Waits for the end of it. Whoever waited for a connection that failed has failed too: each of them trying
-    /// again, one after the other, would take all their time.
+    /// Waits for the outcome. A failure fails all waiting requests, because retrying one after the other would use
+    /// up their timeouts.
     pub(in crate::upstream) async fn wait(&self) -> Result<(), ProxyError> {
-        let told = self.told.notified();
+        let done = self.done.notified();
         if !self.ended.get() {
-            told.await;
+            done.await;
         }
         self.failed.get().map_or(Ok(()), Err)
     }
 }
 
 impl Opener<'_> {
-    /// One for which nobody waits.
+    /// An opener that no other request waits for.
     pub(in crate::upstream) fn alone() -> Opener<'static> {
         Opener { held: None }
     }
@@ -72,7 +72,7 @@ impl Drop for Opener<'_> {
         if let Some((slot, opening)) = self.held.take() {
             slot.take();
             opening.ended.set(true);
-            opening.told.notify_waiters();
+            opening.done.notify_waiters();
         }
     }
 }

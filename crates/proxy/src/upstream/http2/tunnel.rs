@@ -5,24 +5,24 @@ use std::fmt;
 use bytes::Bytes;
 use h2::{RecvStream, SendStream};
 
-use super::Place;
-use crate::http2::Tunneled;
+use super::StreamSlot;
+use crate::http2::StreamTunnel;
 
-/// A stream that has become a tunnel to an endpoint. It keeps its place on the connection.
+/// An HTTP/2 stream that is a tunnel to an endpoint. It keeps its reservation on the connection.
 pub(crate) struct UpstreamTunnel {
-    pub(in crate::upstream) stream: Tunneled,
-    _place: Place,
+    pub(in crate::upstream) stream: StreamTunnel,
+    _slot: StreamSlot,
 }
 
 impl UpstreamTunnel {
-    /// `held` has come already.
+    /// `held` is data that was already received.
     pub(crate) fn new(
         receive: RecvStream,
         send: SendStream<Bytes>,
         held: Bytes,
-        place: Place,
+        slot: StreamSlot,
     ) -> UpstreamTunnel {
-        UpstreamTunnel { stream: Tunneled::new(receive, send, held), _place: place }
+        UpstreamTunnel { stream: StreamTunnel::new(receive, send, held), _slot: slot }
     }
 }
 

@@ -21,7 +21,7 @@ impl GatewayTls {
 }
 
 impl PartialEq for GatewayTls {
-    /// A certificate is known by its allocation: equal parts of successive models are the same.
+    /// Certificates are compared by pointer, because successive models share unchanged parts.
     fn eq(&self, other: &GatewayTls) -> bool {
         let certificate = |tls: &GatewayTls| tls.certificate.as_ref().map(Arc::as_ptr);
         certificate(self) == certificate(other) && self.defaults == other.defaults

@@ -1,4 +1,4 @@
-//! Which server name is sent to which endpoint.
+//! The SNI name for each endpoint.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,7 +8,7 @@ use rustls_pki_types::ServerName;
 
 use super::SetUpError;
 
-/// In place of a name, where an endpoint has none: an address is never sent (RFC 6066 §3).
+/// A placeholder for endpoints without a name. An IP address is never sent as SNI (RFC 6066 §3).
 const NAMELESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Names {
     }
 }
 
-/// Whether it stands for no name at all, which no certificate proves.
+/// Whether this is the placeholder, which no certificate matches.
 pub(super) fn is_none(name: &ServerName<'_>) -> bool {
     *name == ServerName::from(NAMELESS)
 }

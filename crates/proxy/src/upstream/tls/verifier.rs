@@ -1,4 +1,4 @@
-//! How a backend proves who it is.
+//! Verification of backend certificates.
 
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use super::{names, system};
 use crate::tls::schemes::Schemes;
 
-/// Checks a backend's certificate by what its [`UpstreamTls`] says.
+/// Verifies a backend's certificate according to its [`UpstreamTls`].
 ///
-/// Source: `BackendTLSPolicyValidation` field documentation. The hostname decides unless names are given; the names
-/// decide then, and the hostname is only sent. That a leaf is trusted which is, byte for byte, one of the given
-/// certificates is ours (docs/reference/semantics.md): a backend with a self-signed certificate needs no authority.
+/// Source: `BackendTLSPolicyValidation` field documentation. The hostname is verified unless subjectAltNames are
+/// given; then it is only sent as SNI. As an extension, a leaf identical to one of the configured certificates is
+/// trusted, so that a self-signed backend needs no CA.
 #[derive(Debug)]
 pub(super) struct Verifier {
     tls: Arc<UpstreamTls>,
-    /// Nothing if certificates are not looked at.
+    /// `None` if verification is disabled.
     roots: Option<Arc<RootCertStore>>,
     schemes: Schemes,
 }

@@ -37,7 +37,7 @@ impl<'h, 's> Tunnel<'h, 's> {
     }
 }
 
-impl crate::tunnel::Side for Tunnel<'_, '_> {}
+impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {}
 
 impl AsyncRead for Tunnel<'_, '_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

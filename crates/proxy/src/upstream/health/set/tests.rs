@@ -1,4 +1,4 @@
-//! Who is shut out, for how long, and that enough stay.
+//! Which endpoints are ejected, for how long, and that enough remain.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,17 +9,18 @@ use proptest::prelude::*;
 use super::*;
 use crate::limits::Limits;
 
-/// A set that is judged by a clock that stands still, and what it is told.
-struct Judged {
+/// An endpoint set with a manual clock.
+struct Fixture {
     set: Arc<EndpointSet>,
     clock: Clock,
 }
 
-impl Judged {
-    fn new() -> Judged {
+impl Fixture {
+    fn new() -> Fixture {
         let (clock, key) = (Clock::manual(), key());
-        let set = EndpointSet::new(key, Policy::new(&Limits::default()), clock.clone(), &Arc::default());
-        Judged { set, clock }
+        let set =
+            EndpointSet::new(key, HealthPolicy::new(&Limits::default()), clock.clone(), &Arc::default());
+        Fixture { set, clock }
     }
 
     fn update(&self, ports: &BTreeSet<u16>) {
@@ -28,14 +29,14 @@ impl Judged {
         self.set.update(&Arc::new(endpoints), &Locality::default());
     }
 
-    /// The endpoints as requests find them.
+    /// The health of each endpoint.
     fn healths(&self) -> Vec<Arc<Health>> {
         self.set.healths().into_iter().map(|(health, _)| health).collect()
     }
 
     fn ejected(&self) -> usize {
         let now = self.clock.now();
-        let out = |health: &Arc<Health>| matches!(health.standing(now), Standing::Ejected { .. });
+        let out = |health: &Arc<Health>| matches!(health.state(now), HealthState::Ejected { .. });
         self.healths().iter().filter(|health| out(health)).count()
     }
 
@@ -50,39 +51,39 @@ fn key() -> EndpointsKey {
     EndpointsKey { origin, port: 80, transport: Transport::Tcp }
 }
 
-/// Twice as long each time, to the longest; after that long without a failure it begins anew.
+/// The ejection time doubles up to the maximum, and resets after that long without an ejection.
 #[test]
-fn each_time_outside_is_longer_until_an_endpoint_did_well_for_long() {
-    let judged = Judged::new();
-    judged.update(&BTreeSet::from([1, 2]));
-    let out_for = |judged: &Judged| {
+fn ejection_time_doubles_until_the_endpoint_stays_healthy() {
+    let fixture = Fixture::new();
+    fixture.update(&BTreeSet::from([1, 2]));
+    let out_for = |fixture: &Fixture| {
         let mut seconds = 0;
-        while judged.ejected() > 0 {
-            judged.clock.advance(Duration::from_secs(1));
+        while fixture.ejected() > 0 {
+            fixture.clock.advance(Duration::from_secs(1));
             seconds += 1;
         }
         seconds
     };
-    judged.fail(0, 4);
-    assert_eq!(judged.ejected(), 0);
-    judged.fail(0, 1);
+    fixture.fail(0, 4);
+    assert_eq!(fixture.ejected(), 0);
+    fixture.fail(0, 1);
     let times: Vec<u64> = (0..6)
         .map(|_| {
-            let time = out_for(&judged);
-            judged.fail(0, 1); // on trial, one is enough
+            let time = out_for(&fixture);
+            fixture.fail(0, 1); // half-open: one failure is enough
             time
         })
         .collect();
     assert_eq!(times, [30, 60, 120, 240, 300, 300]);
-    assert_eq!(out_for(&judged), 300);
-    judged.healths()[0].succeeded();
-    judged.clock.advance(Duration::from_secs(299));
-    judged.fail(0, 5);
-    assert_eq!(out_for(&judged), 300);
-    judged.healths()[0].succeeded();
-    judged.clock.advance(Duration::from_secs(300));
-    judged.fail(0, 5);
-    assert_eq!(out_for(&judged), 30);
+    assert_eq!(out_for(&fixture), 300);
+    fixture.healths()[0].succeeded();
+    fixture.clock.advance(Duration::from_secs(299));
+    fixture.fail(0, 5);
+    assert_eq!(out_for(&fixture), 300);
+    fixture.healths()[0].succeeded();
+    fixture.clock.advance(Duration::from_secs(300));
+    fixture.fail(0, 5);
+    assert_eq!(out_for(&fixture), 30);
 }
 
 #[derive(Clone, Debug)]
@@ -104,20 +105,20 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 proptest! {
-    /// Whatever happens, no more than half are shut out, nobody before its fifth failure in a row, unless it was
-    /// out before, and nobody for more than five minutes.
+    /// At most half are ejected, none for more than five minutes, and none for the first time before five
+    /// consecutive failures.
     #[test]
-    fn no_more_than_half_are_shut_out_and_none_without_cause(events in prop::collection::vec(event(), 1..60)) {
-        let judged = Judged::new();
-        judged.update(&BTreeSet::from([1, 2, 3, 4, 5]));
+    fn at_most_half_are_ejected_and_none_without_cause(events in prop::collection::vec(event(), 1..60)) {
+        let fixture = Fixture::new();
+        fixture.update(&BTreeSet::from([1, 2, 3, 4, 5]));
         let mut rows = std::collections::HashMap::<u64, (usize, bool)>::new();
         for event in events {
-            let healths = judged.healths();
+            let healths = fixture.healths();
             let ids: Vec<u64> = healths.iter().map(|health| health.id).collect();
             match event {
                 Event::Fail(index, times) => {
                     let index = index.index(ids.len());
-                    judged.fail(index, times);
+                    fixture.fail(index, times);
                     rows.entry(ids[index]).or_default().0 += times;
                 }
                 Event::Succeed(index) => {
@@ -125,13 +126,13 @@ proptest! {
                     healths[index].succeeded();
                     rows.entry(ids[index]).or_default().0 = 0;
                 }
-                Event::Pass(seconds) => judged.clock.advance(Duration::from_secs(seconds)),
-                Event::Change(ports) => judged.update(&ports),
+                Event::Pass(seconds) => fixture.clock.advance(Duration::from_secs(seconds)),
+                Event::Change(ports) => fixture.update(&ports),
             }
-            let now = judged.clock.now();
-            prop_assert!(judged.ejected() <= judged.healths().len() / 2);
-            for health in judged.healths() {
-                if let Standing::Ejected { until } = health.standing(now) {
+            let now = fixture.clock.now();
+            prop_assert!(fixture.ejected() <= fixture.healths().len() / 2);
+            for health in fixture.healths() {
+                if let HealthState::Ejected { until } = health.state(now) {
                     prop_assert!(until <= now + 300_000);
                     let row = rows.entry(health.id).or_default();
                     prop_assert!(row.1 || row.0 >= 5, "{row:?}");
@@ -139,7 +140,7 @@ proptest! {
                 }
             }
         }
-        judged.clock.advance(Duration::from_secs(300));
-        prop_assert_eq!(judged.ejected(), 0);
+        fixture.clock.advance(Duration::from_secs(300));
+        prop_assert_eq!(fixture.ejected(), 0);
     }
 }

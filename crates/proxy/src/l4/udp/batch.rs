@@ -1,5 +1,5 @@
-//! Datagrams that travel together: what one sender sends as one, or a network card has put together, is passed on as one
-//! (`UDP_GRO`, `UDP_SEGMENT` of udp(7)), and is many datagrams on the wire all the same.
+//! GRO and GSO batches (`UDP_GRO`, `UDP_SEGMENT` in udp(7)). Datagrams that are received as one batch are forwarded
+//! as one, and are still separate datagrams on the wire.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -15,39 +15,39 @@ use tokio::net::UdpSocket;
 
 use super::socket::Peer;
 
-/// The largest datagram or train and a byte, in bytes: none is cut (RFC 768: a length of 16 bits).
-const TRAIN: usize = 65_536;
+/// The receive buffer size: one byte more than the largest datagram or batch, so that none is truncated (RFC 768).
+const BUFFER_BYTES: usize = 65_536;
 
-/// One datagram or several of the same size, of which the last may be smaller.
+/// One or more datagrams of the same size; the last may be shorter.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Train<'a> {
+pub(super) struct Batch<'a> {
     bytes: &'a [u8],
     size: usize,
 }
 
-/// A train that has come.
-pub(super) struct Came<'a> {
-    pub(super) train: Train<'a>,
+/// A received batch with its addresses.
+pub(super) struct Received<'a> {
+    pub(super) batch: Batch<'a>,
     pub(super) from: Option<SocketAddr>,
-    /// The address that it was sent to, where the socket tells (`IP_PKTINFO`).
-    pub(super) asked: Option<IpAddr>,
+    /// The destination address, if the socket reports it (`IP_PKTINFO`).
+    pub(super) destination: Option<IpAddr>,
 }
 
-impl<'a> Train<'a> {
-    pub(super) fn new(bytes: &'a [u8], size: usize) -> Train<'a> {
-        Train { bytes, size }
+impl<'a> Batch<'a> {
+    pub(super) fn new(bytes: &'a [u8], size: usize) -> Batch<'a> {
+        Batch { bytes, size }
     }
 
     pub(super) fn bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// Of each datagram but perhaps the last, in bytes.
+    /// The size of each datagram except possibly the last, in bytes.
     pub(super) fn size(&self) -> usize {
         self.size
     }
 
-    /// One by one; an empty datagram is one too.
+    /// The individual datagrams. An empty datagram counts as one.
     pub(super) fn datagrams(&self) -> impl Iterator<Item = &'a [u8]> {
         let empty = self.bytes.is_empty().then_some(self.bytes);
         empty.into_iter().chain(self.bytes.chunks(self.size.max(1)))
@@ -62,122 +62,121 @@ impl<'a> Train<'a> {
     }
 }
 
-/// Whether a socket is given trains. Being told of them costs a little, so that it asks for them once some seem to come:
-/// equal datagrams of one sender, one right after the other.
-pub(super) struct Trains<S> {
-    asked: Cell<bool>,
+/// Enables GRO on a socket only once it sees a burst of equal-sized datagrams from one sender, because GRO makes
+/// each read slightly dearer.
+pub(super) struct GroDetector<S> {
+    enabled: Cell<bool>,
     last: Cell<Option<(S, usize)>>,
-    alike: Cell<u32>,
+    burst: Cell<u32>,
 }
 
-/// So many equal datagrams look like a train.
-const ALIKE: u32 = 4;
+/// The number of consecutive equal-sized datagrams that enables GRO.
+const BURST_LENGTH: u32 = 4;
 
-impl<S: Copy + PartialEq> Trains<S> {
-    pub(super) fn new() -> Trains<S> {
-        Trains { asked: Cell::new(false), last: Cell::new(None), alike: Cell::new(0) }
+impl<S: Copy + PartialEq> GroDetector<S> {
+    pub(super) fn new() -> GroDetector<S> {
+        GroDetector { enabled: Cell::new(false), last: Cell::new(None), burst: Cell::new(0) }
     }
 
-    pub(super) fn are_given(&self) -> bool {
-        self.asked.get()
+    pub(super) fn is_enabled(&self) -> bool {
+        self.enabled.get()
     }
 
-    /// What comes next does not come right after the last one.
+    /// Marks the end of a burst.
     pub(super) fn pause(&self) {
         self.last.set(None);
     }
 
-    /// A datagram has come; of a train the kernel may give the next one whole. Where it cannot they come one by one.
+    /// Records a datagram, and enables GRO after a burst. Without kernel support, datagrams keep arriving singly.
     pub(super) fn note(&self, socket: &impl AsFd, from: S, length: usize) {
-        if self.asked.get() {
+        if self.enabled.get() {
             return;
         }
         let this = Some((from, length));
-        self.alike.set(if self.last.replace(this) == this { self.alike.get() + 1 } else { 1 });
-        if self.alike.get() >= ALIKE {
+        self.burst.set(if self.last.replace(this) == this { self.burst.get() + 1 } else { 1 });
+        if self.burst.get() >= BURST_LENGTH {
             let _ = setsockopt(socket, sockopt::UdpGroSegment, &true);
-            self.asked.set(true);
+            self.enabled.set(true);
         }
     }
 }
 
-/// Where trains are read to, between two waits.
+/// A receive buffer.
 pub(super) struct Buffer {
     bytes: Box<[u8]>,
-    /// Room for what the kernel says of one: addresses (`IP_PKTINFO`) and size.
+    /// Space for control messages: the destination address and the segment size.
     control: Vec<u8>,
 }
 
 impl Buffer {
     pub(super) fn new() -> Buffer {
-        Buffer { bytes: vec![0; TRAIN].into(), control: nix::cmsg_space!(in6_pktinfo, i32) }
+        Buffer { bytes: vec![0; BUFFER_BYTES].into(), control: nix::cmsg_space!(in6_pktinfo, i32) }
     }
 }
 
-/// Takes a datagram of the one sender of a socket that is not given trains.
-pub(super) fn try_receive_one<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io::Result<Train<'b>> {
+/// Receives one datagram on a connected socket without GRO.
+pub(super) fn try_receive_one<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io::Result<Batch<'b>> {
     let length = socket.try_recv(&mut buffer.bytes)?;
-    Ok(Train { bytes: buffer.bytes.get(..length).unwrap_or_default(), size: length })
+    Ok(Batch { bytes: buffer.bytes.get(..length).unwrap_or_default(), size: length })
 }
 
-/// The same where there are many senders.
+/// The same for an unconnected socket.
 pub(super) fn try_receive_one_from<'b>(
     socket: &UdpSocket,
     buffer: &'b mut Buffer,
-) -> io::Result<(Train<'b>, SocketAddr)> {
+) -> io::Result<(Batch<'b>, SocketAddr)> {
     let (length, from) = socket.try_recv_from(&mut buffer.bytes)?;
-    Ok((Train { bytes: buffer.bytes.get(..length).unwrap_or_default(), size: length }, from))
+    Ok((Batch { bytes: buffer.bytes.get(..length).unwrap_or_default(), size: length }, from))
 }
 
-/// Takes what has come.
-pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io::Result<Came<'b>> {
+/// Receives a batch with its control messages.
+pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io::Result<Received<'b>> {
     let Buffer { bytes, control } = buffer;
-    let (length, size, from, asked) = socket.try_io(Interest::READABLE, || {
+    let (length, size, from, destination) = socket.try_io(Interest::READABLE, || {
         let mut into = [IoSliceMut::new(bytes)];
         let (fd, flags) = (socket.as_raw_fd(), MsgFlags::MSG_DONTWAIT);
         let received = recvmsg::<SockaddrStorage>(fd, &mut into, Some(control.as_mut_slice()), flags)?;
-        let (mut size, mut asked) = (received.bytes, None);
+        let (mut size, mut destination) = (received.bytes, None);
         for message in received.cmsgs()? {
             match message {
                 ControlMessageOwned::Ipv4PacketInfo(info) => {
-                    asked = Some(IpAddr::from(info.ipi_addr.s_addr.to_ne_bytes()));
+                    destination = Some(IpAddr::from(info.ipi_addr.s_addr.to_ne_bytes()));
                 }
                 ControlMessageOwned::Ipv6PacketInfo(info) => {
-                    asked = Some(IpAddr::from(info.ipi6_addr.s6_addr));
+                    destination = Some(IpAddr::from(info.ipi6_addr.s6_addr));
                 }
                 ControlMessageOwned::UdpGroSegments(each) => size = usize::try_from(each).unwrap_or(size),
                 _ => {}
             }
         }
-        Ok((received.bytes, size, received.address.as_ref().and_then(address), asked))
+        Ok((received.bytes, size, received.address.as_ref().and_then(address), destination))
     })?;
-    Ok(Came { train: Train { bytes: bytes.get(..length).unwrap_or_default(), size }, from, asked })
+    Ok(Received { batch: Batch { bytes: bytes.get(..length).unwrap_or_default(), size }, from, destination })
 }
 
-/// Sends a train as one if it may travel so, for which `whole` stands: where a network does not take it that is over, and
-/// its datagrams go one by one. Returns how many of them were lost.
+/// Sends a batch, with GSO while `use_gso` is set. If the path rejects GSO, clears `use_gso` and sends the datagrams
+/// singly. Returns how many were lost.
 ///
-/// # Errors
-/// When nothing was sent.
+/// If nothing was sent.
 pub(super) fn try_send(
     socket: &UdpSocket,
-    train: Train<'_>,
-    whole: &Cell<bool>,
+    batch: Batch<'_>,
+    use_gso: &Cell<bool>,
     to: Option<Peer>,
 ) -> io::Result<u64> {
-    if train.is_one() {
-        return send_one(socket, train.bytes, to).map(|()| 0);
+    if batch.is_one() {
+        return send_one(socket, batch.bytes, to).map(|()| 0);
     }
-    if whole.get() {
-        match send_controlled(socket, train.bytes, to, u16::try_from(train.size).ok()) {
-            // Larger than the network takes (EINVAL, EMSGSIZE), or no card does the sums (EIO).
-            Err(error) if is_about_size(&error) => whole.set(false),
+    if use_gso.get() {
+        match send_controlled(socket, batch.bytes, to, u16::try_from(batch.size).ok()) {
+            // Too large for the path (EINVAL, EMSGSIZE), or no checksum offload (EIO).
+            Err(error) if is_gso_unsupported(&error) => use_gso.set(false),
             sent => return sent.map(|()| 0),
         }
     }
     let mut lost = 0;
     let mut sent = false;
-    for datagram in train.datagrams() {
+    for datagram in batch.datagrams() {
         match send_one(socket, datagram, to) {
             Ok(()) => sent = true,
             Err(error) if !sent => return Err(error),
@@ -187,7 +186,7 @@ pub(super) fn try_send(
     Ok(lost)
 }
 
-fn is_about_size(error: &io::Error) -> bool {
+fn is_gso_unsupported(error: &io::Error) -> bool {
     use nix::libc::{EINVAL, EIO, EMSGSIZE};
     error.raw_os_error().is_some_and(|number| [EINVAL, EIO, EMSGSIZE].contains(&number))
 }
@@ -195,12 +194,12 @@ fn is_about_size(error: &io::Error) -> bool {
 fn send_one(socket: &UdpSocket, datagram: &[u8], to: Option<Peer>) -> io::Result<()> {
     match to {
         None => socket.try_send(datagram).map(drop),
-        Some(Peer { client, asked: None }) => socket.try_send_to(datagram, client).map(drop),
+        Some(Peer { client, destination: None }) => socket.try_send_to(datagram, client).map(drop),
         to => send_controlled(socket, datagram, to, None),
     }
 }
 
-/// `size` is that of each datagram, where there is more than one.
+/// Sends with control messages. `size` is the GSO segment size.
 fn send_controlled(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Option<u16>) -> io::Result<()> {
     let (v4, v6) = (to.and_then(from_v4), to.and_then(from_v6));
     let source = v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
@@ -231,19 +230,19 @@ fn address(storage: &SockaddrStorage) -> Option<SocketAddr> {
 }
 
 fn from_v4(peer: Peer) -> Option<in_pktinfo> {
-    let IpAddr::V4(asked) = peer.asked? else { return None };
-    let source = in_addr { s_addr: u32::from_ne_bytes(asked.octets()) };
+    let IpAddr::V4(destination) = peer.destination? else { return None };
+    let source = in_addr { s_addr: u32::from_ne_bytes(destination.octets()) };
     Some(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: source, ipi_addr: source })
 }
 
-/// A link-local client is reached over its own link alone.
+/// A link-local client is reachable only through its own interface.
 fn from_v6(peer: Peer) -> Option<in6_pktinfo> {
-    let IpAddr::V6(asked) = peer.asked? else { return None };
+    let IpAddr::V6(destination) = peer.destination? else { return None };
     let link = match peer.client {
         SocketAddr::V6(client) => client.scope_id(),
         SocketAddr::V4(_) => 0,
     };
-    Some(in6_pktinfo { ipi6_addr: in6_addr { s6_addr: asked.octets() }, ipi6_ifindex: link })
+    Some(in6_pktinfo { ipi6_addr: in6_addr { s6_addr: destination.octets() }, ipi6_ifindex: link })
 }
 
 #[cfg(test)]
@@ -252,16 +251,16 @@ mod tests {
 
     use super::*;
 
-    /// More than the kernel sends as one (`UDP_MAX_SEGMENTS`) goes one by one, then and from then on.
+    /// A batch above `UDP_MAX_SEGMENTS` is sent singly, and so are all later ones.
     #[tokio::test]
-    async fn what_the_kernel_does_not_send_as_one_goes_one_by_one() {
+    async fn a_batch_that_gso_rejects_is_sent_singly() {
         let from = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let to = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         from.connect(to.local_addr().unwrap()).await.unwrap();
         from.writable().await.unwrap();
-        let (bytes, whole) = ([7; 300], Cell::new(true));
-        assert_eq!(try_send(&from, Train::new(&bytes, 2), &whole, None).unwrap(), 0);
-        assert!(!whole.get());
+        let (bytes, use_gso) = ([7; 300], Cell::new(true));
+        assert_eq!(try_send(&from, Batch::new(&bytes, 2), &use_gso, None).unwrap(), 0);
+        assert!(!use_gso.get());
         let mut buffer = [0; 10];
         for _ in 0..150 {
             assert_eq!(to.recv(&mut buffer).await.unwrap(), 2);
@@ -269,9 +268,9 @@ mod tests {
     }
 
     #[test]
-    fn a_train_is_its_datagrams() {
+    fn a_batch_splits_into_its_datagrams() {
         let lengths =
-            |bytes: &[u8], size| Train::new(bytes, size).datagrams().map(<[u8]>::len).collect::<Vec<_>>();
+            |bytes: &[u8], size| Batch::new(bytes, size).datagrams().map(<[u8]>::len).collect::<Vec<_>>();
         assert_eq!(lengths(&[0; 25], 10), [10, 10, 5]);
         assert_eq!(lengths(&[0; 10], 10), [10]);
         assert_eq!(lengths(&[], 0), [0]);

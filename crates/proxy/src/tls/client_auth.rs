@@ -1,60 +1,60 @@
-//! How a client got in at a guarded listener, and whether it still would.
+//! The result of client certificate validation, and whether it still holds after a configuration change.
 
 use std::cell::Cell;
 
 use portcullis_model::ListenerId;
 use rustls_pki_types::CertificateDer;
 
-use super::clients::Guard;
+use super::clients::ClientValidator;
 use super::forwarded;
 use super::sessions::TlsPort;
 use crate::reason::Reason;
 
-/// How a client got in at a guarded listener.
-pub(crate) struct Admission {
+/// A client's authentication on a listener with mTLS.
+pub(crate) struct ClientAuth {
     listener: ListenerId,
-    /// The certificate that was verified, with its chain; empty where none was.
+    /// The verified certificate chain; empty if there is none.
     chain: Vec<CertificateDer<'static>>,
-    /// What backends are told of it.
+    /// The `x-forwarded-client-cert` element for it.
     forwarded: Option<Vec<u8>>,
-    leaving: Cell<bool>,
+    revoked: Cell<bool>,
 }
 
-impl Admission {
-    /// Judges a connection after its handshake, by the chain that it showed. What a resumed session once showed is
-    /// verified again (it is not `fresh`): it may have ended, or been of an authority that is trusted no more.
+impl ClientAuth {
+    /// Validates the chain that a client presented. The chain of a resumed session (not `fresh`) is verified again,
+    /// because it may have expired or its CA may no longer be trusted.
     pub(super) fn new(
         listener: &ListenerId,
-        guard: &Guard,
+        validator: &ClientValidator,
         chain: &[CertificateDer<'_>],
         fresh: bool,
-    ) -> Result<Admission, Reason> {
-        let is_verified = guard.is_strict() && fresh;
-        let chain = if is_verified || guard.verifies(chain) { chain } else { &[] };
-        if chain.is_empty() && guard.is_strict() {
+    ) -> Result<ClientAuth, Reason> {
+        let is_verified = validator.is_strict() && fresh;
+        let chain = if is_verified || validator.verifies(chain) { chain } else { &[] };
+        if chain.is_empty() && validator.is_strict() {
             return Err(Reason::ClientCertificate);
         }
-        Ok(Admission {
+        Ok(ClientAuth {
             listener: listener.clone(),
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
             forwarded: chain.first().map(|leaf| forwarded::element(leaf)),
-            leaving: Cell::new(false),
+            revoked: Cell::new(false),
         })
     }
 
-    /// What backends are told of the certificate that was verified: an element of `x-forwarded-client-cert`.
+    /// The `x-forwarded-client-cert` element for the verified certificate.
     pub(crate) fn forwarded(&self) -> Option<&[u8]> {
         self.forwarded.as_deref()
     }
 
-    /// Whether the client would get in no more, so that its connection is to end.
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.leaving.get()
+    /// Whether the client is no longer trusted, so that its connection must close.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.revoked.get()
     }
 
     /// Marks the connection for a graceful close.
     pub(crate) fn revoke(&self) {
-        self.leaving.set(true);
+        self.revoked.set(true);
         tracing::debug!(listener = %self.listener, "client certificate is no longer trusted");
     }
 
@@ -63,10 +63,10 @@ impl Admission {
     pub(crate) fn is_valid_on(&self, port: &TlsPort) -> bool {
         let Some(listener) = port.get(&self.listener) else { return true };
         let Some(tls) = listener else { return false };
-        match &tls.guard {
+        match &tls.validator {
             None => true,
-            Some(guard) if self.chain.is_empty() => !guard.is_strict(),
-            Some(guard) => guard.verifies(&self.chain),
+            Some(validator) if self.chain.is_empty() => !validator.is_strict(),
+            Some(validator) => validator.verifies(&self.chain),
         }
     }
 }

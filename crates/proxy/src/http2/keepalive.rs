@@ -1,4 +1,4 @@
-//! Whether the other side of a connection lives, asked when it is silent.
+//! HTTP/2 keepalive: detects a dead peer with PING frames.
 
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -7,46 +7,47 @@ use h2::{Ping, PingPong};
 
 use crate::timer::Timer;
 
-/// Asks after a time of silence, and waits for an answer.
-pub(crate) struct Pulse {
+/// Sends a PING after a period of silence and waits for the reply.
+pub(crate) struct Keepalive {
     pings: PingPong,
-    /// None of them is zero.
+    /// Neither duration is zero.
     silence: Duration,
     timeout: Duration,
     timer: Timer,
-    /// It was asked, and has not answered.
-    asked: bool,
+    /// A PING is unacknowledged.
+    ping_pending: bool,
 }
 
-impl Pulse {
-    /// Without a time of silence nobody is asked.
+impl Keepalive {
+    /// `None` if either duration is zero, which disables keepalive.
     pub(crate) fn new(
         pings: Option<PingPong>,
         silence: Duration,
         timeout: Duration,
         timer: Timer,
-    ) -> Option<Pulse> {
+    ) -> Option<Keepalive> {
         let pings = pings.filter(|_| !silence.is_zero() && !timeout.is_zero())?;
         timer.set(silence);
-        Some(Pulse { pings, silence, timeout, timer, asked: false })
+        Some(Keepalive { pings, silence, timeout, timer, ping_pending: false })
     }
 
-    /// Ready when the other side is dead. `silent` is for how long nothing has come that is owed; none if nothing is.
+    /// Ready when the peer is dead. `silent` returns how long it has been silent, or `None` if nothing is expected
+    /// from it.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, silent: impl Fn() -> Option<Duration>) -> Poll<()> {
         loop {
-            if self.asked && matches!(self.pings.poll_pong(cx), Poll::Ready(Ok(_))) {
-                self.asked = false;
+            if self.ping_pending && matches!(self.pings.poll_pong(cx), Poll::Ready(Ok(_))) {
+                self.ping_pending = false;
                 self.timer.set(self.silence);
             }
             ready!(self.timer.poll_expired(cx));
-            if self.asked {
+            if self.ping_pending {
                 return Poll::Ready(());
             }
             let silent = silent().unwrap_or_default();
             if silent < self.silence {
                 self.timer.set(self.silence.saturating_sub(silent));
             } else if self.pings.send_ping(Ping::opaque()).is_ok() {
-                self.asked = true;
+                self.ping_pending = true;
                 self.timer.set(self.timeout);
             } else {
                 return Poll::Ready(()); // the connection has ended

@@ -1,4 +1,4 @@
-//! Which route takes a connection, and to which backend it goes.
+//! Route, backend and endpoint selection at L4.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::timer::Timer;
 use crate::upstream::{BalancerInput, Cluster, UpstreamStream};
 use crate::worker::Worker;
 
-/// The backend whose turn it is among those of the route that takes a server name; noted in the record.
+/// Selects the route by server name and then a weighted backend, and stores both in the record.
 pub(crate) fn backend(
     listener: &L4Listener,
     server_name: Option<&str>,
@@ -33,20 +33,20 @@ pub(crate) fn backend(
     }
 }
 
-/// A socket for datagrams to an endpoint of the backend, and the endpoint's number.
+/// A UDP socket connected to an endpoint of the backend, and the endpoint's ID.
 pub(crate) async fn datagrams(
     worker: &Worker,
     cluster: &Cluster,
     record: &mut SessionRecord,
 ) -> Result<(UdpSocket, u64), Reason> {
-    let taken = worker
+    let picker = worker
         .pools
         .take(cluster, BalancerInput { source: &record.client, headers: None })
         .map_err(|error| error.reason)?;
-    let endpoint = taken.endpoint().ok_or(Reason::NoEndpoint)?;
+    let endpoint = picker.endpoint().ok_or(Reason::NoEndpoint)?;
     record.endpoint = Some(Rc::clone(endpoint));
     record.attempts = 1;
-    let (timer, timeout) = (worker.timer(), taken.connect_timeout());
+    let (timer, timeout) = (worker.timer(), picker.connect_timeout());
     let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
         endpoint.target.health.note_failure(&error);
         error.reason
@@ -54,22 +54,22 @@ pub(crate) async fn datagrams(
     Ok((socket, endpoint.target.id))
 }
 
-/// A connection to an endpoint of the backend. One that cannot be had lets one more endpoint be tried, as for requests.
+/// Connects to an endpoint of the backend. As for HTTP, a failure is retried once on another endpoint.
 pub(crate) async fn connect(
     worker: &Worker,
     cluster: &Cluster,
     timer: &Timer,
     record: &mut SessionRecord,
 ) -> Result<UpstreamStream, Reason> {
-    let taken = worker
+    let picker = worker
         .pools
         .take(cluster, BalancerInput { source: &record.client, headers: None })
         .map_err(|error| error.reason);
-    let mut taken = taken.inspect_err(|reason| record.log_failure(*reason, worker))?;
-    let timeout = taken.connect_timeout();
+    let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
+    let timeout = picker.connect_timeout();
     let mut failed = Reason::NoEndpoint;
-    for _ in 0..taken.endpoints().min(2) {
-        let Some(endpoint) = taken.endpoint() else { break };
+    for _ in 0..picker.endpoints().min(2) {
+        let Some(endpoint) = picker.endpoint() else { break };
         record.endpoint = Some(Rc::clone(endpoint));
         record.attempts += 1;
         worker.metrics.upstream_connects.add(1);
@@ -85,7 +85,7 @@ pub(crate) async fn connect(
             }
         }
         worker.metrics.upstream_connect_failures.add(1);
-        taken.next(true);
+        picker.next(true);
     }
     Err(failed)
 }

@@ -1,4 +1,4 @@
-//! A stream that has become a tunnel (RFC 8441).
+//! An HTTP/2 stream used as a tunnel (RFC 8441).
 
 use std::io;
 use std::pin::Pin;
@@ -10,21 +10,21 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::buffers::READ;
 
-/// Both directions of a stream, as bytes.
-pub(crate) struct Tunneled {
+/// An HTTP/2 stream as a byte stream.
+pub(crate) struct StreamTunnel {
     receive: RecvStream,
     send: SendStream<Bytes>,
-    /// What came and was not read.
+    /// Data that was received and not yet read.
     held: Bytes,
 }
 
-impl Tunneled {
-    /// `held` came already.
-    pub(crate) fn new(receive: RecvStream, send: SendStream<Bytes>, held: Bytes) -> Tunneled {
-        Tunneled { receive, send, held }
+impl StreamTunnel {
+    /// `held` is data that was already received.
+    pub(crate) fn new(receive: RecvStream, send: SendStream<Bytes>, held: Bytes) -> StreamTunnel {
+        StreamTunnel { receive, send, held }
     }
 
-    /// Ends both directions at once, so that the other side knows them to be cut off.
+    /// Resets the stream, so that the peer sees an abort rather than a clean close.
     pub(crate) fn reset(&mut self) {
         self.send.send_reset(Code::CANCEL);
     }
@@ -34,9 +34,9 @@ fn broken() -> io::Error {
     io::ErrorKind::ConnectionReset.into()
 }
 
-impl crate::tunnel::Side for Tunneled {}
+impl crate::tunnel::TunnelStream for StreamTunnel {}
 
-impl AsyncRead for Tunneled {
+impl AsyncRead for StreamTunnel {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         while this.held.is_empty() {
@@ -54,7 +54,7 @@ impl AsyncRead for Tunneled {
     }
 }
 
-impl AsyncWrite for Tunneled {
+impl AsyncWrite for StreamTunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let send = &mut self.get_mut().send;
         let wanted = buf.len().min(READ);
@@ -69,7 +69,7 @@ impl AsyncWrite for Tunneled {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Who resets its stream reads nothing more, which nothing else here would tell.
+        // This is the only place that notices a reset by the peer.
         match self.get_mut().send.poll_reset(cx) {
             Poll::Ready(_) => Poll::Ready(Err(broken())),
             Poll::Pending => Poll::Ready(Ok(())),

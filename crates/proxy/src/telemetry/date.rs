@@ -1,10 +1,10 @@
-//! Dates for answers that the proxy gives itself.
+//! The `Date` header of local replies.
 
 use std::cell::RefCell;
 
 use jiff::Timestamp;
 
-/// The time in the form of the Date field (RFC 9110 §5.6.7), rendered at most once a second.
+/// The current time as an HTTP date (RFC 9110 §5.6.7), formatted at most once a second.
 pub(crate) fn http_date() -> String {
     thread_local! {
         static LAST: RefCell<(i64, String)> = const { RefCell::new((0, String::new())) };

@@ -1,0 +1,142 @@
+//! The handover to a new process, in two steps: what it gets before it serves, and what it gets afterwards.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+
+use super::identity::{Identity, Keys};
+use super::port_state::PortState;
+use super::predecessors::{Predecessors, RelayInfo, Relays};
+use super::relay::Pair;
+
+/// What a new process needs to start serving. Nothing is lost if it fails to start.
+pub struct Bequest {
+    /// Duplicates of all listener sockets and of the admin socket.
+    pub sockets: Vec<OwnedFd>,
+    /// The new process's QUIC identity.
+    pub identity: Identity,
+    pub(crate) ports_to_hand_over: Vec<PreparedPort>,
+}
+
+/// A QUIC port that is prepared for a handover.
+pub(crate) struct PreparedPort {
+    address: SocketAddr,
+    port_state: PortState,
+    pairs: Vec<Pair>,
+}
+
+impl PreparedPort {
+    pub(crate) fn prepare(address: SocketAddr, port_state: &PortState) -> io::Result<PreparedPort> {
+        Ok(PreparedPort { address, port_state: port_state.clone(), pairs: port_state.pairs()? })
+    }
+}
+
+/// The relays over which a new process forwards QUIC packets to the processes that are draining.
+#[derive(Debug, Default)]
+pub struct Estate(Vec<Relays>);
+
+/// Why relays cannot be serialized or restored.
+#[derive(Debug, thiserror::Error)]
+pub enum NoEstate {
+    /// Their description is invalid.
+    #[error(transparent)]
+    Unreadable(#[from] serde_json::Error),
+    /// The number of sockets does not match the description.
+    #[error("received {0} relay sockets, which does not match their description")]
+    Sockets(usize),
+}
+
+impl Estate {
+    /// Hands over the ports in `served`, and keeps receiving on the others.
+    pub(crate) fn of(ports_to_hand_over: Vec<PreparedPort>, keys: &Keys, served: &[SocketAddr]) -> Estate {
+        let left = ports_to_hand_over.into_iter().filter(|port| served.contains(&port.address));
+        let relays =
+            left.flat_map(|port| port.port_state.hand_over(port.pairs, port.address, keys.generation));
+        Estate(relays.collect())
+    }
+
+    /// Splits the relays into a description and their sockets, whose order matters.
+    ///
+    /// If the description cannot be serialized.
+    pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), NoEstate> {
+        let info: Vec<&RelayInfo> = self.0.iter().map(|relays| &relays.info).collect();
+        let info = serde_json::to_vec(&info)?;
+        Ok((info, self.0.into_iter().flat_map(|relays| relays.ends).collect()))
+    }
+
+    /// The inverse of [`Estate::into_parts`].
+    ///
+    /// If the description is invalid or does not match the sockets.
+    pub fn from_parts(info: &[u8], sockets: Vec<OwnedFd>) -> Result<Estate, NoEstate> {
+        let all: Vec<RelayInfo> = serde_json::from_slice(info)?;
+        let (number, mut rest) = (sockets.len(), sockets.into_iter());
+        let relays = all.into_iter().map(|info| {
+            let ends: Vec<OwnedFd> = rest.by_ref().take(info.workers).collect();
+            (ends.len() == info.workers).then_some(Relays { info, ends })
+        });
+        let relays = relays.collect::<Option<_>>().ok_or(NoEstate::Sockets(number))?;
+        if rest.next().is_some() { Err(NoEstate::Sockets(number)) } else { Ok(Estate(relays)) }
+    }
+
+    /// Groups the relays by port.
+    pub(crate) fn by_port(self) -> HashMap<SocketAddr, Predecessors> {
+        let mut ports: HashMap<SocketAddr, Vec<Relays>> = HashMap::new();
+        for relays in self.0 {
+            ports.entry(relays.info.address).or_default().push(relays);
+        }
+        ports.into_iter().map(|(address, relays)| (address, Predecessors::new(relays))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn relays_survive_a_round_trip_through_their_parts() {
+        let keys = Keys::of(Identity::random().unwrap()).unwrap();
+        let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let (taken, kept) = (PortState::of(2, false), PortState::of(1, false));
+        let ports_to_hand_over = vec![
+            PreparedPort::prepare(address(1), &taken).unwrap(),
+            PreparedPort::prepare(address(2), &kept).unwrap(),
+        ];
+        let estate = Estate::of(ports_to_hand_over, &keys, &[address(1), address(3)]);
+        assert!(taken.is_handed_over() && !kept.is_handed_over());
+        let (info, mut sockets) = estate.into_parts().unwrap();
+        assert_eq!(sockets.len(), 2);
+        let whole = Estate::from_parts(&info, std::mem::take(&mut sockets)).unwrap();
+        let again = whole.into_parts().unwrap();
+        assert_eq!((&again.0, again.1.len()), (&info, 2));
+        let ports = Estate::from_parts(&info, again.1).unwrap().by_port();
+        assert_eq!(ports.keys().collect::<Vec<_>>(), [&address(1)]);
+        assert!(matches!(Estate::from_parts(&info, Vec::new()), Err(NoEstate::Sockets(0))));
+        assert!(matches!(Estate::from_parts(b"?", Vec::new()), Err(NoEstate::Unreadable(_))));
+    }
+
+    /// After two handovers, the newest process reaches both predecessors.
+    #[test]
+    fn open_relays_are_passed_on_to_each_new_process() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let mut keys = Keys::of(Identity::random().unwrap()).unwrap();
+        let mut junctions = vec![PortState::of(2, false)];
+        let mut estate = Estate::default();
+        let mut lengths = Vec::new();
+        for workers in [1, 3, 2] {
+            let port_state = junctions.last().unwrap().clone();
+            let ports_to_hand_over = vec![PreparedPort::prepare(address, &port_state).unwrap()];
+            estate = Estate::of(ports_to_hand_over, &keys, &[address]);
+            let (info, sockets) = estate.into_parts().unwrap();
+            lengths.push(sockets.len());
+            estate = Estate::from_parts(&info, sockets).unwrap();
+            let next = PortState::of(workers, true);
+            next.begin(estate.by_port().remove(&address).unwrap());
+            junctions.push(next);
+            keys = Keys::of(keys.successor()).unwrap();
+            estate = Estate::default();
+        }
+        assert!(estate.0.is_empty());
+        assert_eq!(lengths, [2, 2 + 1, 2 + 1 + 3]);
+    }
+}

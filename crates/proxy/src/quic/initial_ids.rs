@@ -1,0 +1,61 @@
+//! Client-chosen connection IDs. A client uses its own ID until our first reply arrives (RFC 9000 §7.2), so a new
+//! process must know which of those belong to the previous one.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use quinn::ConnectionId;
+
+/// The number of IDs kept. Under a flood some are dropped early, and those handshakes wait for a retransmission.
+const CAPACITY: usize = 2048;
+/// How long a client may use its ID.
+const LIFETIME: Duration = Duration::from_secs(10);
+
+/// Recent client-chosen IDs, and the worker that owns each.
+#[derive(Debug, Default)]
+pub(super) struct InitialIds(VecDeque<(Instant, ConnectionId, u16)>);
+
+impl InitialIds {
+    /// Records an ID, which has at most 20 bytes.
+    pub(super) fn note(&mut self, id: &[u8], worker: u16, now: Instant) {
+        if self.0.back().is_some_and(|(_, last, _)| **last == *id) {
+            return;
+        }
+        let is_over = |at: &Instant| now.duration_since(*at) > LIFETIME;
+        if self.0.len() >= CAPACITY || self.0.front().is_some_and(|(at, ..)| is_over(at)) {
+            self.0.pop_front();
+        }
+        self.0.push_back((now, ConnectionId::new(id), worker));
+    }
+
+    /// Takes the IDs that have not expired.
+    pub(super) fn take(&mut self, now: Instant) -> impl Iterator<Item = (ConnectionId, u16)> + use<> {
+        let all = std::mem::take(&mut self.0).into_iter();
+        all.filter(move |(at, ..)| now.duration_since(*at) <= LIFETIME).map(|(_, id, worker)| (id, worker))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_ids_are_kept() {
+        let (mut initial_ids, start) = (InitialIds::default(), Instant::now());
+        initial_ids.note(&[1; 8], 0, start);
+        initial_ids.note(&[2; 8], 1, start + LIFETIME);
+        initial_ids.note(&[2; 8], 1, start + LIFETIME);
+        let left: Vec<_> = initial_ids.take(start + LIFETIME + Duration::from_millis(1)).collect();
+        assert_eq!(left, [(ConnectionId::new(&[2; 8]), 1)]);
+        assert_eq!(initial_ids.take(start).count(), 0);
+    }
+
+    #[test]
+    fn a_flood_does_not_grow_the_list() {
+        let (mut initial_ids, now) = (InitialIds::default(), Instant::now());
+        for number in 0..10_000_u64 {
+            initial_ids.note(&number.to_be_bytes(), 0, now);
+        }
+        assert_eq!(initial_ids.take(now).count(), CAPACITY);
+    }
+}

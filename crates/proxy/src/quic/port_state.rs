@@ -1,0 +1,191 @@
+//! The state that the workers of a QUIC port share: their queues for forwarded packets, and whether each receives
+//! from the network or, after a handover, from the new process.
+
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::net::UnixDatagram;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Waker};
+use std::time::Instant;
+
+use quinn::udp::RecvMeta;
+use tokio::sync::mpsc;
+
+use super::initial_ids::InitialIds;
+use super::predecessors::{Predecessors, RelayInfo, Relays};
+use super::relay::Pair;
+
+/// The length of a worker's queue of forwarded datagrams. More are dropped, as on a full socket.
+const QUEUE_SIZE: usize = 1024;
+
+/// A datagram forwarded to the worker that owns its connection.
+pub(super) struct Forwarded {
+    pub(super) meta: RecvMeta,
+    pub(super) bytes: Box<[u8]>,
+}
+
+/// The shared state of a QUIC port.
+#[derive(Clone)]
+pub(crate) struct PortState(Arc<Shared>);
+
+struct Shared {
+    workers: Box<[WorkerState]>,
+    handed_over: AtomicBool,
+}
+
+/// One worker's part of it.
+struct WorkerState {
+    /// The queue from the other workers.
+    forwarded: Mutex<ForwardQueue>,
+    /// Locked by the worker while it receives, and by the control thread during a handover.
+    reader: Mutex<Reader>,
+}
+
+/// A queue of datagrams from the other workers.
+struct ForwardQueue {
+    to: mpsc::Sender<Forwarded>,
+    /// Present until the worker takes it.
+    from: Option<mpsc::Receiver<Forwarded>>,
+}
+
+impl ForwardQueue {
+    fn new() -> ForwardQueue {
+        let (to, from) = mpsc::channel(QUEUE_SIZE);
+        ForwardQueue { to, from: Some(from) }
+    }
+}
+
+/// Where a worker receives from, apart from the other workers.
+pub(super) struct Reader {
+    pub(super) source: Source,
+    pub(super) initial_ids: InitialIds,
+    waker: Option<Waker>,
+}
+
+pub(super) enum Source {
+    /// The previous process is still receiving, or the worker has finished.
+    Nothing,
+    Network(Arc<Predecessors>),
+    /// A relay from the new process that the worker has not registered yet.
+    PendingRelay(UnixDatagram),
+    Successor(tokio::net::UnixDatagram),
+}
+
+impl Reader {
+    /// Wakes the worker when the source changes.
+    pub(super) fn watch(&mut self, cx: &Context<'_>) {
+        if !self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+            self.waker = Some(cx.waker().clone());
+        }
+    }
+
+    fn change(&mut self, source: Source) -> Source {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+        std::mem::replace(&mut self.source, source)
+    }
+}
+
+impl WorkerState {
+    fn new(waits: bool) -> WorkerState {
+        let source = if waits { Source::Nothing } else { Source::Network(Arc::default()) };
+        let reader = Reader { source, initial_ids: InitialIds::default(), waker: None };
+        WorkerState { forwarded: Mutex::new(ForwardQueue::new()), reader: Mutex::new(reader) }
+    }
+
+    fn queue(&self) -> MutexGuard<'_, ForwardQueue> {
+        self.forwarded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn reader(&self) -> MutexGuard<'_, Reader> {
+        self.reader.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl PortState {
+    /// With `waits`, the workers receive nothing until [`PortState::begin`].
+    pub(crate) fn of(workers: usize, waits: bool) -> PortState {
+        let workers = (0..workers).map(|_| WorkerState::new(waits)).collect();
+        PortState(Arc::new(Shared { workers, handed_over: AtomicBool::new(false) }))
+    }
+
+    fn worker_state(&self, worker: u16) -> Option<&WorkerState> {
+        self.0.workers.get(usize::from(worker))
+    }
+
+    /// The number of workers.
+    pub(super) fn workers(&self) -> usize {
+        self.0.workers.len()
+    }
+
+    /// The receiving end of a worker's queue. A worker that serves the port again gets a new queue.
+    pub(super) fn take(&self, worker: u16) -> Option<mpsc::Receiver<Forwarded>> {
+        let mut queue = self.worker_state(worker)?.queue();
+        if queue.from.is_none() {
+            *queue = ForwardQueue::new();
+        }
+        queue.from.take()
+    }
+
+    /// Forwards a datagram to a worker. Returns false if it was dropped.
+    pub(super) fn forward(&self, worker: u16, meta: &RecvMeta, datagram: &[u8]) -> bool {
+        let Some(worker_state) = self.worker_state(worker) else { return false };
+        let meta = RecvMeta { len: datagram.len(), stride: datagram.len(), ..*meta };
+        let forwarded = Forwarded { meta, bytes: datagram.into() };
+        worker_state.queue().to.try_send(forwarded).is_ok()
+    }
+
+    /// Locks a worker's source.
+    pub(super) fn reader(&self, worker: u16) -> Option<MutexGuard<'_, Reader>> {
+        self.worker_state(worker).map(WorkerState::reader)
+    }
+
+    /// Closes the relay of a worker that has no connections left.
+    pub(super) fn end(&self, worker: u16) {
+        if let Some(mut reader) = self.reader(worker)
+            && matches!(reader.source, Source::PendingRelay(_) | Source::Successor(_))
+        {
+            reader.source = Source::Nothing;
+        }
+    }
+
+    /// Starts receiving from the network, also on behalf of these previous processes.
+    pub(crate) fn begin(&self, predecessors: Predecessors) {
+        let predecessors = Arc::new(predecessors);
+        for worker_state in &self.0.workers {
+            worker_state.reader().change(Source::Network(Arc::clone(&predecessors)));
+        }
+    }
+
+    /// Whether the port was handed over to a new process.
+    pub(super) fn is_handed_over(&self) -> bool {
+        self.0.handed_over.load(Ordering::Acquire)
+    }
+
+    /// Creates a relay socket pair for each worker.
+    pub(super) fn pairs(&self) -> io::Result<Vec<Pair>> {
+        self.0.workers.iter().map(|_| Pair::open()).collect()
+    }
+
+    /// Switches every worker from the network to its relay; no network packet is read after this returns. Returns
+    /// the relays to this process, of `generation`, and to its predecessors.
+    pub(super) fn hand_over(&self, pairs: Vec<Pair>, address: SocketAddr, generation: u8) -> Vec<Relays> {
+        self.0.handed_over.store(true, Ordering::Release);
+        let (mut initial_ids, mut ends, mut before) = (Vec::new(), Vec::new(), None);
+        for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
+            let mut reader = worker_state.reader();
+            if let Source::Network(predecessors) = reader.change(Source::PendingRelay(pair.ours)) {
+                before = Some(predecessors);
+            }
+            initial_ids
+                .extend(reader.initial_ids.take(Instant::now()).map(|(id, worker)| (id.to_vec(), worker)));
+            ends.push(pair.theirs);
+        }
+        let info = RelayInfo { address, generation, workers: ends.len(), initial_ids };
+        let mut relays = vec![Relays { info, ends }];
+        relays.extend(before.iter().flat_map(|predecessors| predecessors.relays(address)));
+        relays
+    }
+}

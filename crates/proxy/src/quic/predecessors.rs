@@ -1,0 +1,149 @@
+//! The previous processes that may still have connections on a port, and the relays to them.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+
+use quinn::ConnectionId;
+use quinn::udp::RecvMeta;
+use serde::{Deserialize, Serialize};
+
+use super::connection_id::{LONGEST, Owner};
+use super::relay::{Relay, Sent};
+
+/// The sockets over which an old process receives the packets of its connections on one port.
+#[derive(Debug)]
+pub(crate) struct Relays {
+    pub(crate) info: RelayInfo,
+    /// The sending end for each of its workers.
+    pub(crate) ends: Vec<OwnedFd>,
+}
+
+/// The description of a process's relays. It is exchanged as JSON between releases.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RelayInfo {
+    /// The port's address.
+    pub(crate) address: SocketAddr,
+    pub(crate) generation: u8,
+    pub(crate) workers: usize,
+    /// Client-chosen connection IDs, and the worker that owns each.
+    #[serde(rename = "openings")]
+    pub(crate) initial_ids: Vec<(Vec<u8>, u16)>,
+}
+
+/// All previous processes of a port.
+#[derive(Debug, Default)]
+pub(crate) struct Predecessors(Vec<Process>);
+
+#[derive(Debug)]
+struct Process {
+    generation: u8,
+    relays: Vec<Relay>,
+    initial_ids: HashMap<ConnectionId, u16>,
+}
+
+/// A worker of a previous process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RelayIndex {
+    process: usize,
+    worker: u16,
+}
+
+impl Predecessors {
+    /// If two processes have the same generation, after wraparound, the newer one wins.
+    pub(crate) fn new(relays: impl IntoIterator<Item = Relays>) -> Predecessors {
+        let mut processes: Vec<Process> = Vec::new();
+        for Relays { info, ends } in relays {
+            if processes.iter().all(|process| process.generation != info.generation) {
+                processes.push(Process::new(info, ends));
+            }
+        }
+        Predecessors(processes)
+    }
+
+    /// The worker that owns one of our IDs, unless its relay has closed.
+    pub(super) fn of(&self, owner: Owner) -> Option<RelayIndex> {
+        let process = self.0.iter().position(|process| process.generation == owner.generation)?;
+        self.open(RelayIndex { process, worker: owner.worker })
+    }
+
+    /// The worker that owns a client-chosen ID, which has at most 20 bytes.
+    pub(super) fn of_chosen(&self, id: &[u8]) -> Option<RelayIndex> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let id = ConnectionId::new(id);
+        let with = |(process, known): (usize, &Process)| Some((process, *known.initial_ids.get(&id)?));
+        let (process, worker) = self.0.iter().enumerate().find_map(with)?;
+        self.open(RelayIndex { process, worker })
+    }
+
+    fn relay(&self, at: RelayIndex) -> Option<&Relay> {
+        self.0.get(at.process)?.relays.get(usize::from(at.worker))
+    }
+
+    fn open(&self, at: RelayIndex) -> Option<RelayIndex> {
+        self.relay(at).filter(|relay| !relay.is_ended()).map(|_| at)
+    }
+
+    pub(super) fn send(&self, at: RelayIndex, meta: &RecvMeta, datagrams: &[u8]) -> Sent {
+        self.relay(at).map_or(Sent::Ended, |relay| relay.send(meta, datagrams))
+    }
+
+    /// Duplicates the open relays for the next process.
+    pub(super) fn relays(&self, address: SocketAddr) -> Vec<Relays> {
+        let open = |process: &&Process| process.relays.iter().any(|relay| !relay.is_ended());
+        let relays = self.0.iter().filter(open).map(|process| process.relays(address));
+        let log = |error: &io::Error| tracing::warn!(%error, "cannot pass on the QUIC relay of an older process; its connections will be lost");
+        relays.filter_map(|relays| relays.inspect_err(log).ok()).collect()
+    }
+}
+
+impl Process {
+    fn new(info: RelayInfo, ends: Vec<OwnedFd>) -> Process {
+        let initial_ids = info.initial_ids.into_iter().filter(|(id, _)| id.len() <= LONGEST);
+        Process {
+            generation: info.generation,
+            relays: ends.into_iter().map(Relay::new).collect(),
+            initial_ids: initial_ids.map(|(id, worker)| (ConnectionId::new(&id), worker)).collect(),
+        }
+    }
+
+    fn relays(&self, address: SocketAddr) -> io::Result<Relays> {
+        let initial_ids = self.initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
+        let workers = self.relays.len();
+        let info = RelayInfo { address, generation: self.generation, workers, initial_ids };
+        Ok(Relays { info, ends: self.relays.iter().map(Relay::end).collect::<io::Result<_>>()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::relay::Pair;
+    use super::*;
+
+    fn relays(generation: u8, initial_ids: &[(&[u8], u16)]) -> (Relays, Pair) {
+        let pair = Pair::open().unwrap();
+        let initial_ids = initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let info = RelayInfo { address, generation, workers: 1, initial_ids };
+        (Relays { info, ends: vec![pair.theirs.try_clone().unwrap()] }, pair)
+    }
+
+    /// Generations wrap around, and descriptions from another process are validated.
+    #[test]
+    fn the_newest_process_of_a_generation_wins_and_unknown_workers_are_ignored() {
+        let (latest, pair) = relays(7, &[(&[1; 8], 0), (&[2; 8], 1), (&[3; 21], 0)]);
+        let (before, _ended) = relays(7, &[(&[4; 8], 0)]);
+        let predecessors = Predecessors::new([latest, before]);
+        let at = predecessors.of(Owner { generation: 7, worker: 0 });
+        assert!(at.is_some() && at == predecessors.of_chosen(&[1; 8]));
+        assert_eq!(predecessors.of(Owner { generation: 7, worker: 1 }), None);
+        assert_eq!(predecessors.of(Owner { generation: 8, worker: 0 }), None);
+        assert_eq!((predecessors.of_chosen(&[2; 8]), predecessors.of_chosen(&[4; 8])), (None, None));
+        drop(pair);
+        assert_eq!(predecessors.send(at.unwrap(), &RecvMeta::default(), b"x"), Sent::Ended);
+        assert_eq!(predecessors.of_chosen(&[1; 8]), None, "nothing is left of it");
+    }
+}

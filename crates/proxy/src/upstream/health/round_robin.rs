@@ -1,0 +1,171 @@
+//! Round robin that respects ejection and slow start.
+
+use std::ops::Deref;
+
+use super::{Health, HealthState};
+use crate::clock::Clock;
+
+/// 2^32 divided by the golden ratio. Its multiples are evenly spread.
+const GOLDEN: usize = 0x9e37_79b9;
+
+/// Round robin over endpoints: each healthy one gets one turn per round.
+pub(in crate::upstream) struct RoundRobin<'e, H> {
+    pub(in crate::upstream) endpoints: &'e [H],
+    pub(in crate::upstream) clock: &'e Clock,
+}
+
+impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
+    /// The endpoint for turn number `turn`. `None` if there is no endpoint.
+    pub(in crate::upstream) fn at(&self, turn: usize) -> Option<usize> {
+        let index = turn.checked_rem(self.endpoints.len())?;
+        if (**self.endpoints.get(index)?).as_ref().is_healthy() {
+            return Some(index);
+        }
+        Some(self.reassign(index, turn / self.endpoints.len()))
+    }
+
+    /// Reassigns the turn of an endpoint that is ejected or in slow start. Such turns rotate among the others, so
+    /// that none gets a double load.
+    #[cold]
+    fn reassign(&self, index: usize, round: usize) -> usize {
+        let (now, len) = (self.clock.now(), self.endpoints.len());
+        if self.takes(index, round, now) {
+            return index;
+        }
+        let open = || (0..len).filter(|other| *other != index && self.takes(*other, round, now));
+        let is_in = |index: &usize| !self.is_ejected(*index, now);
+        let nth = round.wrapping_add(index).checked_rem(open().count()).unwrap_or(0);
+        // If all are in slow start, each takes its own turns.
+        let substitute = open().nth(nth).or_else(|| Some(index).filter(is_in));
+        substitute.or_else(|| (0..len).find(is_in)).unwrap_or(index)
+    }
+
+    /// Whether it takes its turn of this round.
+    fn takes(&self, index: usize, round: usize, now: u64) -> bool {
+        let Some(health) = self.endpoints.get(index).map(|one| (**one).as_ref()) else { return false };
+        let place = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
+        place < health.state(now).share(now, health.policy.slow_start)
+    }
+
+    pub(in crate::upstream) fn is_ejected(&self, index: usize, now: u64) -> bool {
+        let state = self.endpoints.get(index).map(|one| (**one).as_ref().state(now));
+        matches!(state, Some(HealthState::Ejected { .. }))
+    }
+
+    /// The endpoint for a retry: an untried one that is not ejected; else, with `last_resort`, an untried ejected
+    /// one; else any that is not ejected.
+    pub(in crate::upstream) fn after(
+        &self,
+        index: usize,
+        was_tried: impl Fn(usize) -> bool,
+        last_resort: bool,
+    ) -> usize {
+        let (now, len) = (self.clock.now(), self.endpoints.len());
+        let following = || (1..=len).map(|step| index.wrapping_add(step).checked_rem(len).unwrap_or(0));
+        let is_in = |index: usize| !self.is_ejected(index, now);
+        following()
+            .find(|index| !was_tried(*index) && is_in(*index))
+            .or_else(|| following().find(|index| last_resort && !was_tried(*index)))
+            .or_else(|| following().find(|index| is_in(*index)))
+            .or_else(|| following().next())
+            .unwrap_or(index)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Weak};
+    use std::time::Duration;
+
+    use portcullis_model::EndpointAddress;
+    use proptest::prelude::*;
+
+    use super::super::HealthPolicy;
+    use super::*;
+    use crate::limits::Limits;
+
+    fn healths(states: &[HealthState]) -> Vec<Arc<Health>> {
+        let policy = HealthPolicy::new(&Limits::default());
+        let address = EndpointAddress::Unix("x".into());
+        states.iter().map(|one| Arc::new(Health::new(&address, *one, policy, &Weak::new()))).collect()
+    }
+
+    /// The number of turns that each endpoint gets in `rounds` rounds.
+    fn counted(states: &[HealthState], rounds: usize, clock: &Clock) -> Vec<usize> {
+        let endpoints = healths(states);
+        let round_robin = RoundRobin { endpoints: &endpoints, clock };
+        let mut counts = vec![0; states.len()];
+        for turn in 0..rounds * states.len() {
+            counts[round_robin.at(turn).unwrap()] += 1;
+        }
+        counts
+    }
+
+    const OUT: HealthState = HealthState::Ejected { until: 1 << 40 };
+
+    proptest! {
+        /// Ejected endpoints get nothing and the others share evenly. If all are ejected, all are used.
+        #[test]
+        fn healthy_endpoints_share_evenly(out in prop::collection::vec(any::<bool>(), 1..9)) {
+            let states: Vec<HealthState> =
+                out.iter().map(|out| if *out { OUT } else { HealthState::Healthy }).collect();
+            let left = out.iter().filter(|out| !**out).count();
+            let rounds = left.max(1) * 6;
+            let each = (rounds * out.len()).checked_div(left).unwrap_or(rounds);
+            let expected: Vec<usize> = out.iter().map(|out| if *out && left > 0 { 0 } else { each }).collect();
+            prop_assert_eq!(counted(&states, rounds, &Clock::manual()), expected);
+        }
+
+        /// The share grows linearly during slow start, from one tenth. The others split the remainder.
+        #[test]
+        fn a_share_grows_linearly_during_slow_start(others in 1..6usize, passed in 0..10_000u64) {
+            const ROUNDS: usize = 1000;
+            let clock = Clock::manual();
+            clock.advance(Duration::from_millis(passed));
+            let mut states = vec![HealthState::Healthy; others];
+            states.push(HealthState::SlowStart { since: 0 });
+            let counts = counted(&states, ROUNDS, &clock);
+            let share = (passed as usize * ROUNDS / 10_000).max(ROUNDS / 10);
+            prop_assert!(counts[others].abs_diff(share) <= 5, "{} is not {share}", counts[others]);
+            let each = ROUNDS + (ROUNDS - share) / others;
+            for count in &counts[..others] {
+                prop_assert!(count.abs_diff(each) <= ROUNDS / 20, "{count} is not {each}");
+            }
+        }
+
+        /// The order of preference is untried and healthy, then untried and ejected as a last resort, then healthy.
+        #[test]
+        fn a_retry_prefers_an_untried_endpoint(
+            given in prop::collection::vec((any::<bool>(), any::<bool>()), 1..7),
+            at in any::<prop::sample::Index>(),
+            last_resort in any::<bool>(),
+        ) {
+            let states: Vec<HealthState> =
+                given.iter().map(|(out, _)| if *out { OUT } else { HealthState::Healthy }).collect();
+            let (endpoints, clock) = (healths(&states), Clock::manual());
+            let at = at.index(given.len());
+            let had = |index: usize| given[index].1;
+            let chosen = RoundRobin { endpoints: &endpoints, clock: &clock }.after(at, had, last_resort);
+            let order: Vec<usize> = (1..=given.len()).map(|step| (at + step) % given.len()).collect();
+            let preferences: [&dyn Fn(usize) -> bool; 4] = [
+                &|index| !had(index) && !given[index].0,
+                &|index| last_resort && !had(index),
+                &|index| !given[index].0,
+                &|_| true,
+            ];
+            let expected = preferences.iter().find_map(|requirement| order.iter().find(|index| requirement(**index)));
+            prop_assert_eq!(Some(&chosen), expected);
+        }
+    }
+
+    /// Slow start is skipped when all endpoints are new, as after a full rollout.
+    #[test]
+    fn endpoints_share_evenly_if_all_are_new() {
+        let states = [HealthState::SlowStart { since: 0 }; 3];
+        let clock = Clock::manual();
+        clock.advance(Duration::from_secs(3));
+        assert_eq!(counted(&states, 300, &clock), [300; 3]);
+        let with_one_out = [HealthState::SlowStart { since: 0 }, OUT];
+        assert_eq!(counted(&with_one_out, 100, &clock), [200, 0]);
+    }
+}

@@ -1,0 +1,103 @@
+//! An endpoint's health state, packed into one word so that workers need no lock.
+
+/// An endpoint's health state. Times are milliseconds on the proxy's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::upstream) enum HealthState {
+    /// It gets its full share of requests.
+    Healthy,
+    /// It is new or has returned, and is in slow start.
+    SlowStart {
+        /// When slow start began.
+        since: u64,
+    },
+    /// Outlier detection has ejected it.
+    Ejected {
+        /// When the ejection ends.
+        until: u64,
+    },
+}
+
+/// The two lowest bits hold the variant.
+const SLOW_START: u64 = 1;
+const EJECTED: u64 = 2;
+const BITS: u32 = 2;
+
+/// The initial share in slow start, as a fraction of 2^32: one tenth.
+const INITIAL_SHARE: u64 = (1 << 32) / 10;
+
+impl HealthState {
+    pub(super) const fn pack(self) -> u64 {
+        match self {
+            HealthState::Healthy => 0,
+            HealthState::SlowStart { since } => (since << BITS) | SLOW_START,
+            HealthState::Ejected { until } => (until << BITS) | EJECTED,
+        }
+    }
+
+    pub(super) const fn unpack(packed: u64) -> HealthState {
+        let time = packed >> BITS;
+        match packed & ((1 << BITS) - 1) {
+            SLOW_START => HealthState::SlowStart { since: time },
+            EJECTED => HealthState::Ejected { until: time },
+            _ => HealthState::Healthy,
+        }
+    }
+
+    /// The state at time `now`, given the duration of slow start.
+    pub(super) const fn at(self, now: u64, slow_start: u64) -> HealthState {
+        match self {
+            HealthState::Ejected { until } if now >= until && slow_start == 0 => HealthState::Healthy,
+            HealthState::Ejected { until } if now >= until => HealthState::SlowStart { since: now },
+            HealthState::SlowStart { since } if now.saturating_sub(since) >= slow_start => {
+                HealthState::Healthy
+            }
+            same => same,
+        }
+    }
+
+    /// The share of its round robin turns that the endpoint takes, as a fraction of 2^32.
+    pub(super) fn share(self, now: u64, slow_start: u64) -> u64 {
+        const WHOLE: u64 = 1 << 32;
+        match self {
+            HealthState::Healthy => WHOLE,
+            HealthState::Ejected { .. } => 0,
+            HealthState::SlowStart { since } => {
+                let passed = u128::from(now.saturating_sub(since)) * u128::from(WHOLE);
+                let share = passed.checked_div(u128::from(slow_start)).unwrap_or(u128::from(WHOLE));
+                u64::try_from(share).unwrap_or(WHOLE).clamp(INITIAL_SHARE, WHOLE)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_holds_it() {
+        for state in [
+            HealthState::Healthy,
+            HealthState::SlowStart { since: 0 },
+            HealthState::Ejected { until: u64::MAX >> 2 },
+        ] {
+            assert_eq!(HealthState::unpack(state.pack()), state);
+        }
+        assert_eq!(HealthState::Healthy.pack(), 0);
+    }
+
+    /// Ejected until 30 s, then ten seconds of slow start.
+    #[test]
+    fn what_was_shut_out_comes_back_little_by_little() {
+        let ejected = HealthState::Ejected { until: 30_000 };
+        assert_eq!(ejected.at(29_999, 10_000), ejected);
+        let back = ejected.at(30_000, 10_000);
+        assert_eq!(back, HealthState::SlowStart { since: 30_000 });
+        let tenths = |now| (back.share(now, 10_000) * 10) >> 32;
+        assert_eq!([30_000, 35_000, 39_999].map(tenths), [0, 5, 9]);
+        assert_eq!(back.share(30_000, 10_000), INITIAL_SHARE);
+        assert_eq!(back.at(39_999, 10_000), back);
+        assert_eq!(back.at(40_000, 10_000), HealthState::Healthy);
+        assert_eq!(ejected.at(30_000, 0), HealthState::Healthy, "there is no slow start");
+    }
+}
