@@ -12,6 +12,7 @@ mod stream;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use portcullis_model::FilterKinds;
 use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -44,6 +45,11 @@ pub trait Taker {
 
     /// Takes an update; gives what of it is refused, and why. The next one comes only after that.
     fn take(&mut self, update: Update) -> impl Future<Output = Vec<Refused>>;
+
+    /// The filter kinds that the proxy enforces, announced whenever a stream opens. It is sent no others.
+    fn supported_filters(&self) -> FilterKinds {
+        FilterKinds::ALL
+    }
 }
 
 /// Where a proxy takes its resources from, and as whom.

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod features;
 mod json;
 mod limits;
 pub mod names;
@@ -17,9 +18,10 @@ mod resource;
 mod server;
 
 pub use client::{Client, Held, Taker, Unreadable, Update, Versions};
+pub use features::FIRST_RELEASE_FILTERS;
 pub use json::{JsonError, REDACTED, check_json, descriptor};
 pub use received::{Received, Refused, refusal};
-pub use resource::{Resource, ResourceMap, ResourceType, Snapshot};
+pub use resource::{Downgrade, Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
     Audience, Authoriser, DroppedRule, Event, Generation, Node, Peer, RefusalReason, ServeError, Server,
 };

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::Origin;
+use portcullis_model::{FilterKinds, Origin};
 use prost::{Message, Name};
 use sha2::{Digest, Sha256};
 
@@ -126,7 +126,12 @@ pub struct Resource {
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
     /// How to rebuild it with changes, if it is an Envoy listener.
     pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
+    /// How to adapt it to a native proxy that lacks one of its filters.
+    downgrade: Option<Downgrade>,
 }
+
+/// Builds the replacement of a resource for a proxy that supports these filters. `None` if the proxy needs no replacement.
+pub type Downgrade = Arc<dyn Fn(FilterKinds) -> Option<Arc<Resource>> + Send + Sync>;
 
 impl PartialEq for Resource {
     /// By content: what it was made from says no more.
@@ -151,7 +156,15 @@ impl Resource {
     fn with_body(name: Arc<str>, body: Any, origins: Vec<Origin>) -> Resource {
         let digest = Sha256::digest(&body.value);
         let version: String = digest.iter().take(VERSION_BYTES).map(|byte| format!("{byte:02x}")).collect();
-        Resource { name, version: version.into(), body, origins, table: None, listener: None }
+        Resource {
+            name,
+            version: version.into(),
+            body,
+            origins,
+            table: None,
+            listener: None,
+            downgrade: None,
+        }
     }
 
     /// Lets the server rebuild this route table if Envoy rejects it.
@@ -164,6 +177,18 @@ impl Resource {
     #[must_use]
     pub fn with_listener_recovery(self, recovery: Arc<dyn ListenerRecovery>) -> Resource {
         Resource { listener: Some(recovery), ..self }
+    }
+
+    /// Lets the server adapt this resource to the filters that each native proxy supports.
+    #[must_use]
+    pub fn with_downgrade(self, downgrade: Downgrade) -> Resource {
+        Resource { downgrade: Some(downgrade), ..self }
+    }
+
+    /// The resource as it is sent to a proxy that supports these filters.
+    #[must_use]
+    pub fn for_proxy(self: Arc<Resource>, supported: FilterKinds) -> Arc<Resource> {
+        self.downgrade.as_ref().and_then(|downgrade| downgrade(supported)).unwrap_or(self)
     }
 
     /// What [`Resource::with_table_recovery`] attached, if it is a `T`.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portcullis_ads::{Resource, ResourceType};
-use portcullis_model::Origin;
+use portcullis_model::{FilterKinds, Origin};
 use serde::de::{DeserializeOwned, Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -30,6 +30,24 @@ pub(crate) fn resource<B: Serialize>(
     #[cfg(test)]
     ENCODED.with(|count| count.set(count.get() + 1));
     Arc::new(Resource::encoded(kind, name, value, origins))
+}
+
+/// Like [`resource`], for a body with filters. `downgrade` adapts it to a proxy that supports only some filter kinds.
+pub(crate) fn resource_with_filters<B, D>(
+    kind: ResourceType,
+    name: Arc<str>,
+    body: Arc<B>,
+    origins: Vec<Origin>,
+    downgrade: D,
+) -> Arc<Resource>
+where
+    B: Serialize + Send + Sync + 'static,
+    D: Fn(&B, FilterKinds) -> Option<B> + Send + Sync + 'static,
+{
+    let complete = Arc::unwrap_or_clone(resource(kind, Arc::clone(&name), &body, origins.clone()));
+    Arc::new(complete.with_downgrade(Arc::new(move |supported| {
+        Some(resource(kind, Arc::clone(&name), &downgrade(&body, supported)?, origins.clone()))
+    })))
 }
 
 /// What a body holds, or why it is none of this kind. No text here holds a part of the body.

@@ -18,6 +18,7 @@ mod names;
 #[cfg(test)]
 mod tests;
 mod translator;
+mod unsupported;
 
 pub use assembly::Assembly;
 pub use translator::NativeTranslator;

@@ -6,6 +6,7 @@ use envoy_types::pb::envoy::config::core::v3::{self as core, node::UserAgentVers
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use envoy_types::pb::envoy::service::discovery::v3::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 use envoy_types::pb::google::rpc;
+use portcullis_model::FilterKinds;
 use prost::Message;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -14,10 +15,10 @@ use tonic::{Code, Status};
 
 use super::connection::ConnectError;
 use super::{Client, Taker, Update, Versions};
-use crate::limits;
 use crate::received::{Received, Refused, refusal};
 use crate::resource::ResourceType;
 use crate::server::Node;
+use crate::{features, limits};
 
 /// The name that stands for every resource of a type.
 const WILDCARD: &str = "*";
@@ -43,7 +44,8 @@ pub(super) async fn follow(
     begun: &mut bool,
 ) -> Ended {
     let (requests, receiver) = unbounded_channel();
-    for request in first_requests(&client.node, taker.held()) {
+    let node = describe(&client.node, taker.supported_filters());
+    for request in first_requests(node, taker.held()) {
         let _ = requests.send(request); // the receiver is here
     }
     let mut service =
@@ -70,7 +72,7 @@ pub(super) async fn follow(
 }
 
 /// A request for everything of each type that is not held yet.
-fn first_requests(node: &Node, mut held: Versions) -> Vec<DeltaDiscoveryRequest> {
+fn first_requests(node: core::Node, mut held: Versions) -> Vec<DeltaDiscoveryRequest> {
     let request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
         resource_names_subscribe: vec![WILDCARD.to_owned()],
@@ -79,16 +81,17 @@ fn first_requests(node: &Node, mut held: Versions) -> Vec<DeltaDiscoveryRequest>
     };
     let mut requests: Vec<DeltaDiscoveryRequest> = ResourceType::NATIVE.into_iter().map(request).collect();
     if let Some(first) = requests.first_mut() {
-        first.node = Some(said(node));
+        first.node = Some(node);
     }
     requests
 }
 
 /// What a proxy says of itself.
-fn said(node: &Node) -> core::Node {
+fn describe(node: &Node, filters: FilterKinds) -> core::Node {
     core::Node {
         id: node.id.to_string(),
         cluster: node.cluster.to_string(),
+        client_features: features::announce(filters),
         user_agent_name: "portcullis".to_owned(),
         user_agent_version_type: Some(UserAgentVersionType::UserAgentVersion(node.version.to_string())),
         ..core::Node::default()

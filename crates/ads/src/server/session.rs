@@ -27,6 +27,7 @@ use envoy_types::pb::envoy::service::discovery::v3::{
     DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as Sent,
 };
 use envoy_types::pb::google::rpc::Status;
+use portcullis_model::FilterKinds;
 
 use super::edition::Edition;
 use super::event::{Generation, RefusalReason};
@@ -60,6 +61,8 @@ enum Step {
 /// One stream.
 pub(crate) struct Session {
     types: Types,
+    /// The filter kinds that the proxy supports, if it is a native one.
+    pub(crate) filters: FilterKinds,
     /// The last response's number.
     nonce: Nonce,
     newest: Edition,
@@ -91,6 +94,7 @@ impl Session {
         *types.of(ResourceType::Routes).tables() = refused.tables;
         Session {
             types,
+            filters: FilterKinds::ALL,
             nonce: 0,
             newest: Edition::default(),
             target: Edition::default(),
@@ -240,8 +244,8 @@ impl Session {
 
     fn send(&mut self, kind: ResourceType, part: Part, now: Instant) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
-        let (newest, target) = (&self.newest, &self.target);
-        let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target));
+        let (newest, target, filters) = (&self.newest, &self.target, self.filters);
+        let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target, filters));
         self.note_dropped(kind); // it may have turned out that an Envoy has what is wanted of it
         let batch = batch?;
         self.nonce = nonce;
@@ -298,14 +302,14 @@ impl Session {
     }
 }
 
-fn find(kind: ResourceType, name: &str, newest: &Edition, target: &Edition) -> Found {
+fn find(kind: ResourceType, name: &str, newest: &Edition, target: &Edition, filters: FilterKinds) -> Found {
     let found = match kind {
         // A cluster of the target may need endpoints that the newest has no more.
         _ if kind.is_endpoints() => newest.get(kind, name).or_else(|| target.get(kind, name)),
         _ => target.get(kind, name),
     };
     match found {
-        Some(resource) => Found::Is(resource),
+        Some(resource) => Found::Is(resource.for_proxy(filters)),
         None if newest.get(kind, name).is_some() => Found::Later,
         None => Found::Absent,
     }

@@ -15,6 +15,7 @@ use super::event::{Event, Node};
 use super::peer::{Authoriser, Peer};
 use super::published::Published;
 use super::session::{Notice, Session, sent};
+use crate::features;
 use crate::recovery::misdirected_table;
 use crate::resource::{Resource, ResourceType};
 
@@ -37,6 +38,9 @@ impl Stream {
             Ok(Some((node, kind, first))) => {
                 self.tell(Event::Connected { node: Arc::clone(&node) });
                 let mut session = Session::new(kind.engine(), self.shared.memory.recall(&node));
+                if let Some(announced) = &first.node {
+                    session.filters = features::supported_filters(&announced.client_features);
+                }
                 let ended = self.serve(&mut session, &node, &first).await;
                 self.shared.memory.keep(&node, session.refused());
                 self.tell(Event::Disconnected { node });

@@ -29,8 +29,13 @@ pub(crate) struct Client {
 impl Client {
     /// Opens a stream with a first request for all clusters.
     pub(crate) async fn open(channel: Channel, node: &str) -> Result<Client, Status> {
+        Client::open_with(channel, first(node)).await
+    }
+
+    /// Opens a stream with this first request.
+    pub(crate) async fn open_with(channel: Channel, first: DeltaDiscoveryRequest) -> Result<Client, Status> {
         let (requests, receiver) = unbounded_channel();
-        requests.send(first(node)).unwrap();
+        requests.send(first).unwrap();
         let mut service =
             AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(usize::MAX);
         let opened = service.delta_aggregated_resources(UnboundedReceiverStream::new(receiver)).await?;

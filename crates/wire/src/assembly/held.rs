@@ -7,11 +7,9 @@ use std::sync::Arc;
 
 use portcullis_ads::{Received, Refused, ResourceType};
 use portcullis_model::{BindAddress, Endpoints, Rule};
-use serde::de::DeserializeOwned;
 
 use crate::body::{ClusterBody, ListenerBody, PortBody, Reference, RouteBody, Secret, SecretBody};
-use crate::cbor;
-use crate::names;
+use crate::{cbor, names, unsupported};
 
 /// Everything that has come.
 #[derive(Default)]
@@ -205,12 +203,7 @@ impl<T> Kept<T> {
 }
 
 /// What a body holds, which has to be what it is called.
-fn named<B: DeserializeOwned>(
-    name: &str,
-    body: &[u8],
-    own: impl FnOnce(&B) -> Option<Reference>,
-) -> Result<B, String> {
-    let read: B = cbor::read(body)?;
+fn named<B>(name: &str, read: B, own: impl FnOnce(&B) -> Option<Reference>) -> Result<B, String> {
     match own(&read) {
         Some(own) if *own == *name => Ok(read),
         _ => Err("the content is that of another name".to_owned()),
@@ -227,20 +220,22 @@ fn secret(name: &str, body: &[u8]) -> Result<Secret, String> {
 }
 
 fn cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {
-    named(name, body, |cluster: &ClusterBody| Some(cluster.key.to_string().into()))
+    named(name, cbor::read(body)?, |cluster: &ClusterBody| Some(cluster.key.to_string().into()))
 }
 
 fn endpoints(name: &str, body: &[u8]) -> Result<Arc<Endpoints>, String> {
-    named(name, body, |endpoints: &Arc<Endpoints>| Some(names::endpoints(&endpoints.key)))
+    named(name, cbor::read(body)?, |endpoints: &Arc<Endpoints>| Some(names::endpoints(&endpoints.key)))
 }
 
 fn rule(name: &str, body: &[u8]) -> Result<Arc<Rule>, String> {
     let (route, _) = names::route_of(name).ok_or("a rule's name ends in its number")?;
-    named(name, body, |rule: &Arc<Rule>| Some(names::rule(route, rule.id.index)))
+    named(name, unsupported::decode_rule(body)?, |rule: &Arc<Rule>| Some(names::rule(route, rule.id.index)))
 }
 
 fn listener(name: &str, body: &[u8]) -> Result<ListenerBody, String> {
-    named(name, body, |listener: &ListenerBody| Some(names::full(&listener.id()).into()))
+    named(name, unsupported::decode_listener(body)?, |listener: &ListenerBody| {
+        Some(names::full(&listener.id()).into())
+    })
 }
 
 fn port(name: &str, body: &[u8]) -> Result<(BindAddress, PortBody), String> {

@@ -10,8 +10,7 @@ use portcullis_model::{BindAddress, ClusterKey, Listener, ListenerId, Model, Ori
 
 use super::made::Made;
 use crate::body::{ListenerBody, PortBody, Reference};
-use crate::cbor;
-use crate::names;
+use crate::{cbor, names, unsupported};
 use route::{Carried, MadeRoute};
 
 /// What answers.
@@ -79,7 +78,11 @@ fn bound(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resource> {
 
 fn encoded(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
     let origins = vec![listener.id.owner.clone()];
-    cbor::resource(ResourceType::NativeListener, names::full(&listener.id).into(), body, origins)
+    let (kind, name) = (ResourceType::NativeListener, names::full(&listener.id).into());
+    if body.filters.is_empty() {
+        return cbor::resource(kind, name, body, origins);
+    }
+    cbor::resource_with_filters(kind, name, Arc::new(body.clone()), origins, unsupported::downgrade_listener)
 }
 
 /// The routes of these listeners. One object may have several forms: what a Gateway must not reach fails in its listeners'

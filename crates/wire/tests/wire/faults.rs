@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ciborium::Value;
 use portcullis_ads::{Received, ResourceType, refusal};
-use portcullis_model::{Action, Model, Target};
+use portcullis_model::{Action, FailureReason, ListenerFilters, Model, PathMatch, Rule, Target};
 use portcullis_wire::Assembly;
 
 use super::models::{Typed, assembly, example, examples, is_whole, written};
@@ -216,4 +216,77 @@ fn what_is_gone_is_waited_for_by_who_is_not_outdated() {
     assembly.apply(ResourceType::NativeRule, vec![rule.clone()], &[]);
     assembly.model().unwrap();
     assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
+}
+
+fn field<'v>(map: &'v mut Value, name: &str) -> &'v mut Value {
+    &mut map.as_map_mut().unwrap().iter_mut().find(|(key, _)| key.as_text() == Some(name)).unwrap().1
+}
+
+/// The first rule of the quick start as it is served before and after a newer controller edits it.
+fn edited_rule(edit: impl FnOnce(&mut Value)) -> [Arc<Rule>; 2] {
+    let resources = written(&example("quickstart"));
+    let (mut assembly, sent) = (assembly(&resources), of(&resources, ResourceType::NativeRule));
+    let served = |assembly: &mut Assembly| {
+        let model = assembly.model().unwrap();
+        let routes =
+            model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
+        let mut rules = routes.flat_map(|route| &route.rules);
+        Arc::clone(rules.find(|rule| format!("{}#{}", rule.id.route, rule.id.index) == sent.name).unwrap())
+    };
+    let (before, mut body) = (served(&mut assembly), value(&sent.body));
+    edit(&mut body);
+    let edited = Received { body: bytes(&body), ..sent.clone() };
+    assert_eq!(assembly.apply(ResourceType::NativeRule, vec![edited], &[]), []);
+    [before, served(&mut assembly)]
+}
+
+fn assert_responds_500(rule: &Rule) {
+    let Action::Fail(failure) = &rule.action else { panic!("{rule:?}") };
+    assert_eq!(
+        (failure.status, failure.reason, rule.is_protected()),
+        (500, FailureReason::FilterUnresolved, true)
+    );
+}
+
+#[test]
+fn a_rule_with_an_unknown_filter_responds_500_instead_of_keeping_its_previous_version() {
+    let filters = |filter| Value::Array(vec![filter]);
+    let new_setting = Value::Map(vec![("auth".into(), unknown())]);
+    for [before, after] in [
+        edited_rule(|rule| *field(rule, "filters") = filters(unknown())),
+        edited_rule(|rule| *field(rule, "filters") = filters(new_setting)),
+        edited_rule(|rule| {
+            let backends = field(field(field(rule, "action"), "forward"), "backends");
+            *field(&mut backends.as_array_mut().unwrap()[0], "filters") = filters(unknown());
+        }),
+    ] {
+        assert_responds_500(&after);
+        assert_eq!(after.matches, before.matches);
+    }
+}
+
+#[test]
+fn an_unknown_match_beside_an_unknown_filter_is_widened() {
+    let [_, after] = edited_rule(|rule| {
+        *field(rule, "filters") = Value::Array(vec![unknown()]);
+        *field(&mut field(rule, "matches").as_array_mut().unwrap()[0], "path") = unknown();
+    });
+    assert_responds_500(&after);
+    assert_eq!(after.matches[0].path, PathMatch::Prefix("".into()));
+}
+
+#[test]
+fn a_listener_with_an_unknown_filter_responds_500() {
+    let resources = written(&example("quickstart"));
+    let (mut assembly, kind) = (assembly(&resources), ResourceType::NativeListener);
+    let edited = with_field(of(&resources, kind), kind, "filters", unknown());
+    let name = edited.name.clone();
+    assert_eq!(assembly.apply(kind, vec![edited], &[]), []);
+    let model = assembly.model().unwrap();
+    let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let listener = listeners.find(|listener| portcullis_ads::names::full(&listener.id) == name).unwrap();
+    assert!(
+        matches!(&listener.filters, ListenerFilters::Fail(failure) if failure.status == 500),
+        "{listener:?}"
+    );
 }

@@ -7,9 +7,8 @@ use portcullis_ads::{Resource, ResourceType};
 use portcullis_model::{ClusterKey, L4Route, Listener, Origin, Route, Rule};
 
 use crate::body::{Reference, RouteBody};
-use crate::cbor;
-use crate::names;
 use crate::translator::made::Made;
+use crate::{cbor, names, unsupported};
 
 /// A route, by what it carries.
 #[derive(Clone, PartialEq, Eq)]
@@ -118,5 +117,9 @@ impl MadeRoute {
 
 fn encoded(route: &Reference, rule: &Arc<Rule>) -> Arc<Resource> {
     let origins = vec![rule.id.route.clone()];
-    cbor::resource(ResourceType::NativeRule, names::rule(route, rule.id.index), rule, origins)
+    let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
+    if rule.filter_kinds().is_empty() {
+        return cbor::resource(kind, name, rule, origins);
+    }
+    cbor::resource_with_filters(kind, name, Arc::clone(rule), origins, unsupported::downgrade_rule)
 }

@@ -1,0 +1,182 @@
+//! Each native proxy is sent only the filters that it announces.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use portcullis_ads::{Audience, Node, Received, Refused, ResourceType, Server, Taker, Update, Versions};
+use portcullis_model::{
+    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Endpoints,
+    EndpointsKey, ExternalAuth, Filter, FilterKind, FilterKinds, Forward, HostPattern, Listener,
+    ListenerFilters, Match, Model, PathMatch, Port, Route, Rule, RuleId, Target, Timeouts, Transport,
+    UpstreamProtocol, WeightedBackend,
+};
+use portcullis_testkit::model::origin;
+use portcullis_testkit::{ListenerBuilder, TestCa};
+use portcullis_wire::{Assembly, NativeTranslator};
+use rustls::ServerConfig;
+use tokio::net::{TcpListener, UnixListener};
+use tokio::sync::{mpsc, watch};
+
+use crate::client::{Client, first, unix};
+
+fn cluster() -> ClusterKey {
+    let endpoints = EndpointsKey { origin: origin("Service", "app"), port: 80, transport: Transport::Tcp };
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+}
+
+fn auth() -> ExternalAuth {
+    let (origin, protocol) = (origin("Service", "app"), AuthProtocol::Grpc);
+    ExternalAuth {
+        origin,
+        port: Some(80),
+        cluster: cluster(),
+        protocol,
+        request_headers: Vec::new(),
+        body_limit: 0,
+    }
+}
+
+/// A listener with ExternalAuth, and a rule with these filters.
+fn listener(filters: Vec<Filter>) -> Arc<Listener> {
+    let (route, target) = (origin("HTTPRoute", "app"), Target::Cluster(cluster()));
+    let backend = WeightedBackend {
+        origin: origin("Service", "app"),
+        port: Some(80),
+        weight: 1,
+        target,
+        filters: Vec::new(),
+    };
+    let rule = Rule {
+        id: RuleId { route: route.clone(), index: 0, name: None },
+        matches: vec![Match {
+            path: PathMatch::Prefix("/a".into()),
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+        }],
+        filters,
+        action: Action::Forward(Forward { backends: vec![backend] }),
+        timeouts: Timeouts::default(),
+        retry: None,
+    };
+    let route = Route {
+        origin: route,
+        age: Age::UNKNOWN,
+        hostnames: vec![HostPattern::Any],
+        rules: vec![Arc::new(rule)],
+    };
+    let mut listener =
+        ListenerBuilder::new(origin("Gateway", "web"), "web").routes(vec![Arc::new(route)]).build();
+    Arc::make_mut(&mut listener).filters = ListenerFilters::Ask(vec![auth()]);
+    listener
+}
+
+fn complete() -> Arc<Listener> {
+    let compression = Compression { codings: vec![ContentCoding::Gzip], min_length: 30 };
+    listener(vec![Filter::Auth(auth()), Filter::Compression(compression)])
+}
+
+/// A server that has published the [`complete`] listener.
+fn server() -> Server {
+    let mut model = Model::default();
+    let port = Port { listeners: vec![complete()].into() };
+    model.ports.insert(BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 80), Arc::new(port));
+    Arc::make_mut(&mut model.clusters).insert(cluster(), Arc::new(Cluster::new(cluster(), None)));
+    let endpoints = Endpoints { key: cluster().endpoints, endpoints: Vec::new() };
+    Arc::make_mut(&mut model.endpoints).insert(cluster().endpoints, Arc::new(endpoints));
+    let (server, _) = Server::new();
+    server.publish(Audience::Everyone, Arc::new(NativeTranslator::new().update(&Arc::new(model)).clone()));
+    server
+}
+
+fn served(assembly: &mut Assembly) -> Option<Arc<Listener>> {
+    assembly.model()?.ports.values().flat_map(|port| &port.listeners).next().cloned()
+}
+
+struct Proxy {
+    filters: FilterKinds,
+    assembly: Assembly,
+    served: mpsc::UnboundedSender<Arc<Listener>>,
+}
+
+impl Taker for Proxy {
+    fn held(&mut self) -> Versions {
+        Versions::new()
+    }
+
+    async fn take(&mut self, update: Update) -> Vec<Refused> {
+        assert_eq!(self.assembly.apply(update.kind, update.changed, &update.removed), []);
+        served(&mut self.assembly).into_iter().for_each(|listener| self.served.send(listener).unwrap());
+        Vec::new()
+    }
+
+    fn supported_filters(&self) -> FilterKinds {
+        self.filters
+    }
+}
+
+/// What the real client receives when it announces these filters.
+async fn received_by(server: &Server, filters: FilterKinds) -> Arc<Listener> {
+    let ca = TestCa::default();
+    let identity = ca.issue(&["127.0.0.1"]);
+    let tls = ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![identity.der.clone()], identity.private_key());
+    let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = portcullis_ads::Client {
+        node: Node { id: "proxy".into(), ..Node::default() },
+        host: "127.0.0.1".to_owned(),
+        port: socket.local_addr().unwrap().port(),
+        tls: watch::channel(Some(ca.client(&[]))).1,
+    };
+    let (served, mut listeners) = mpsc::unbounded_channel();
+    let mut proxy = Proxy { filters, assembly: Assembly::new(), served };
+    tokio::select! {
+        ended = server.serve_tls(socket, watch::channel(Arc::new(tls.unwrap())).1, Arc::new(|_, _| true)) => panic!("{ended:?}"),
+        never = client.run(&mut proxy) => match never {},
+        listener = listeners.recv() => listener.unwrap(),
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_that_lacks_a_protection_is_sent_500_while_its_peer_is_sent_the_filter() {
+    let server = server();
+    let lacking = received_by(&server, FilterKinds::ALL.without(FilterKind::Auth)).await;
+    let rule = |listener: &Listener| Arc::clone(listener.routes.first().unwrap().rules.first().unwrap());
+    let Rule { action: Action::Fail(failure), filters, matches, .. } = &*rule(&lacking) else {
+        panic!("{lacking:?}")
+    };
+    assert_eq!((failure.status, filters.len(), matches), (500, 0, &rule(&complete()).matches));
+    assert_eq!(lacking.filters, ListenerFilters::Fail(failure.clone()));
+    assert_eq!(received_by(&server, FilterKinds::ALL).await, complete());
+}
+
+#[tokio::test]
+async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release() {
+    let (server, folder) = (server(), tempfile::tempdir().unwrap());
+    let path = folder.path().join("ads.sock");
+    let socket = UnixListener::bind(&path).unwrap();
+    tokio::spawn(async move { server.serve_unix(socket).await });
+    let request =
+        |kind: ResourceType| DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..first("old") };
+    let [opening, others @ ..] = ResourceType::NATIVE.map(request);
+    let mut client = Client::open_with(unix(&path).await, opening).await.unwrap();
+    others.into_iter().for_each(|request| client.send(request));
+    let mut assembly = Assembly::new();
+    while served(&mut assembly).is_none() {
+        let response = client.next().await.unwrap();
+        client.acknowledge(&response);
+        let resources = response.resources.into_iter();
+        let changed = resources.map(|one| Received {
+            name: one.name,
+            version: one.version,
+            body: one.resource.unwrap().value,
+        });
+        assert_eq!(
+            assembly.apply(ResourceType::of_url(&response.type_url).unwrap(), changed.collect(), &[]),
+            []
+        );
+    }
+    assert_eq!(served(&mut assembly), Some(listener(vec![Filter::Auth(auth())])));
+}

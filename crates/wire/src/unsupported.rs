@@ -1,0 +1,151 @@
+//! Filters that a proxy does not support. The rule or listener responds 500; its previous version is never kept, because that may
+//! lack a protection.
+//!
+//! The controller replaces what a proxy has not announced ([`downgrade_rule`]). A proxy that still cannot decode a filter, such as
+//! a known one with a new setting, does the same itself ([`decode_rule`]). It acknowledges that resource: after a NACK, both the
+//! controller and the proxy's cache file would go on with the previous version.
+
+use std::sync::Arc;
+
+use ciborium::Value;
+use portcullis_model::{
+    Action, Failure, FailureReason, Filter, FilterKind, FilterKinds, Forward, ListenerFilters, Match,
+    PathMatch, Rule, RuleId, Timeouts,
+};
+use serde::de::DeserializeOwned;
+
+use crate::body::ListenerBody;
+use crate::cbor;
+
+/// Whether a rule may be served without a filter of this kind: it neither protects requests nor changes their meaning.
+fn is_optional(kind: FilterKind) -> bool {
+    match kind {
+        FilterKind::Compression => true,
+        FilterKind::RequestHeaders
+        | FilterKind::ResponseHeaders
+        | FilterKind::Rewrite
+        | FilterKind::Cors
+        | FilterKind::Mirror
+        | FilterKind::Auth => false,
+    }
+}
+
+fn failure() -> Failure {
+    Failure {
+        status: 500,
+        reason: FailureReason::FilterUnresolved,
+        message: "this proxy does not support one of the filters".into(),
+    }
+}
+
+fn failing(id: RuleId, matches: Vec<Match>) -> Rule {
+    Rule {
+        id,
+        matches,
+        filters: Vec::new(),
+        action: Action::Fail(failure()),
+        timeouts: Timeouts::default(),
+        retry: None,
+    }
+}
+
+/// The rule to send to a proxy that supports only these filters. `None` if the rule needs no change.
+pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule> {
+    let missing: FilterKinds = rule.filter_kinds().iter().filter(|kind| !supported.contains(*kind)).collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let (route, index) = (&rule.id.route, rule.id.index);
+    if !missing.iter().all(is_optional) {
+        tracing::warn!(%route, index, ?missing, "a proxy lacks a filter of this rule and responds 500; upgrade it");
+        return Some(failing(rule.id.clone(), rule.matches.clone()));
+    }
+    tracing::debug!(%route, index, ?missing, "a proxy lacks an optional filter of this rule and serves without it");
+    let mut rule = rule.clone();
+    let is_supported = |filter: &Filter| supported.contains(filter.kind());
+    rule.filters.retain(is_supported);
+    if let Action::Forward(forward) = &mut rule.action {
+        forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
+    }
+    Some(rule)
+}
+
+/// The listener to send to a proxy that supports only these filters. `None` if the listener needs no change.
+pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds) -> Option<ListenerBody> {
+    let is_supported = match &listener.filters {
+        ListenerFilters::Ask(auths) => auths.is_empty() || supported.contains(FilterKind::Auth),
+        ListenerFilters::Fail(_) => true,
+    };
+    if is_supported {
+        return None;
+    }
+    tracing::warn!(listener = %listener.id(), "a proxy lacks a filter of this listener and responds 500; upgrade it");
+    let mut listener = listener.clone();
+    listener.filters = ListenerFilters::Fail(failure());
+    Some(listener)
+}
+
+/// Decodes a rule. If it cannot be decoded and has a protection, or a filter that may be one, it becomes a 500 rule.
+pub(crate) fn decode_rule(body: &[u8]) -> Result<Arc<Rule>, String> {
+    cbor::read(body).or_else(|error| {
+        let Some(rule) = cbor::read(body).ok().as_ref().and_then(close_rule) else { return Err(error) };
+        let (route, index) = (&rule.id.route, rule.id.index);
+        tracing::warn!(%route, index, error, "cannot decode a rule with filters, so it responds 500; upgrade this proxy");
+        Ok(Arc::new(rule))
+    })
+}
+
+/// Decodes a listener. If its filters cannot be decoded, it responds 500 to every request.
+pub(crate) fn decode_listener(body: &[u8]) -> Result<ListenerBody, String> {
+    cbor::read(body).or_else(|error| {
+        let Some(listener) = cbor::read(body).ok().and_then(close_listener) else { return Err(error) };
+        tracing::warn!(listener = %listener.id(), error, "cannot decode a listener's filters, so it responds 500; upgrade this proxy");
+        Ok(listener)
+    })
+}
+
+fn close_rule(rule: &Value) -> Option<Rule> {
+    let forward = field(rule, "action").and_then(|action| field(action, "forward"));
+    let backends = forward.into_iter().flat_map(|forward| items(forward, "backends"));
+    let filters = backends.chain([rule]).flat_map(|owner| items(owner, "filters"));
+    let filters: Option<Vec<Filter>> = filters.map(decode).collect();
+    let closed = failing(decode(field(rule, "id")?)?, items(rule, "matches").iter().map(widened).collect());
+    let is_harmless = filters.is_some_and(|filters| {
+        let action = field(rule, "action")
+            .and_then(decode)
+            .unwrap_or(Action::Forward(Forward { backends: Vec::new() }));
+        !Rule { filters, action, ..closed.clone() }.is_protected()
+    });
+    (!is_harmless && !closed.matches.is_empty()).then_some(closed)
+}
+
+/// A match, without the conditions that cannot be decoded. It covers at least the same requests.
+fn widened(matched: &Value) -> Match {
+    Match {
+        path: field(matched, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),
+        method: field(matched, "method").and_then(decode),
+        headers: items(matched, "headers").iter().filter_map(decode).collect(),
+        query: items(matched, "query").iter().filter_map(decode).collect(),
+    }
+}
+
+fn close_listener(mut listener: Value) -> Option<ListenerBody> {
+    let (_, filters) = listener.as_map_mut()?.iter_mut().find(|(key, _)| key.as_text() == Some("filters"))?;
+    *filters = Value::serialized(&ListenerFilters::Fail(failure())).ok()?;
+    decode(&listener)
+}
+
+/// Goes through bytes, so that a part is read exactly as it would be within its resource.
+fn decode<T: DeserializeOwned>(value: &Value) -> Option<T> {
+    let mut bytes = Vec::new();
+    ciborium::into_writer(value, &mut bytes).ok()?;
+    cbor::read(&bytes).ok()
+}
+
+fn field<'v>(map: &'v Value, name: &str) -> Option<&'v Value> {
+    map.as_map()?.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+}
+
+fn items<'v>(map: &'v Value, name: &str) -> &'v [Value] {
+    field(map, name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+}
