@@ -7,6 +7,7 @@
 //! - additional routes.
 
 pub(crate) mod chain;
+mod compression;
 pub(crate) mod cors;
 mod external_auth;
 mod headers;
@@ -32,7 +33,7 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Cors(cors) => Box::new(cors),
         Filter::Mirror(mirror) => Box::new(mirror),
         Filter::Auth(auth) => Box::new(auth),
-        Filter::Compression(_) => Box::new(Untranslated),
+        Filter::Compression(compression) => Box::new(compression),
     }
 }
 
@@ -109,8 +110,3 @@ pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
 pub(crate) fn needs_own_route(backend: &[Filter]) -> bool {
     backend.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
 }
-
-/// Compression, which no API sets yet.
-struct Untranslated;
-
-impl Translate for Untranslated {}

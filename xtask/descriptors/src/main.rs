@@ -20,7 +20,7 @@ const ROOTS: [&str; 7] = [
 ];
 
 /// The files with what we send, and with what users write in a bootstrap. What they import comes with them.
-const FILES: [&str; 45] = [
+const FILES: [&str; 49] = [
     "envoy/config/bootstrap/v3/bootstrap.proto",
     "envoy/config/cluster/v3/cluster.proto",
     "envoy/config/endpoint/v3/endpoint.proto",
@@ -36,8 +36,12 @@ const FILES: [&str; 45] = [
     "envoy/extensions/access_loggers/stream/v3/stream.proto",
     "envoy/extensions/clusters/dns/v3/dns_cluster.proto",
     "envoy/extensions/common/matching/v3/extension_matcher.proto",
+    "envoy/extensions/compression/brotli/compressor/v3/brotli.proto",
+    "envoy/extensions/compression/gzip/compressor/v3/gzip.proto",
+    "envoy/extensions/compression/zstd/compressor/v3/zstd.proto",
     "envoy/extensions/filters/common/matcher/action/v3/skip_action.proto",
     "envoy/extensions/filters/http/composite/v3/composite.proto",
+    "envoy/extensions/filters/http/compressor/v3/compressor.proto",
     "envoy/extensions/filters/http/ext_authz/v3/ext_authz.proto",
     "envoy/extensions/filters/http/filter_chain/v3/filter_chain.proto",
     "envoy/extensions/filters/http/grpc_stats/v3/config.proto",

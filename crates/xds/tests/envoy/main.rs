@@ -2,6 +2,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod bootstrap;
+mod clients;
+mod compression;
+mod models;
 mod refusals;
 mod resources;
 mod rig;

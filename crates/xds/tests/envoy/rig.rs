@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_ads::{Audience, Event, Generation, Server};
+use portcullis_ads::{Audience, Event, Generation, ResourceType, Server};
 use portcullis_fleet::host::{Envoy, Options};
+use portcullis_model::Model;
+use portcullis_xds::{Settings, Translator};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
@@ -24,6 +26,7 @@ pub(crate) struct Rig {
     pub(crate) envoy: Envoy,
     events: UnboundedReceiver<Event>,
     folder: TempDir,
+    translator: Translator,
 }
 
 impl Rig {
@@ -35,7 +38,7 @@ impl Rig {
         let mut options = Options::new("test", "tests", socket(&folder));
         options.concurrency = NonZeroU32::new(2);
         let envoy = Envoy::start(&program, options).await.unwrap();
-        Some(Rig { server, envoy, events, folder })
+        Some(Rig { server, envoy, events, folder, translator: Translator::new(Settings::default()) })
     }
 
     /// Another server in the place of one that was closed.
@@ -46,6 +49,18 @@ impl Rig {
 
     pub(crate) fn publish(&self, draft: &Draft) -> Generation {
         self.server.publish(Audience::Everyone, Arc::new(draft.snapshot()))
+    }
+
+    /// Translates a model, publishes it, and waits until Envoy has accepted all of it.
+    pub(crate) async fn apply(&mut self, model: &Model) {
+        let snapshot = self.translator.update(&Arc::new(model.clone())).clone();
+        for resource in ResourceType::ENVOY.iter().flat_map(|kind| snapshot.of(*kind)) {
+            resource.json().expect("the descriptors know every message");
+        }
+        let generation = self.server.publish(Audience::Everyone, Arc::new(snapshot));
+        for event in self.settled(generation).await {
+            assert!(!matches!(event, Event::Refused { .. } | Event::Dropped { .. }), "{event:?}");
+        }
     }
 
     pub(crate) async fn event(&mut self) -> Event {

@@ -1,0 +1,68 @@
+//! Response compression, as one Envoy compressor filter per coding.
+//!
+//! Envoy prefers the first coding among those with the highest q-value. Between the others, the client's order decides.
+
+use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
+use envoy_types::pb::envoy::extensions::compression::brotli::compressor::v3::Brotli;
+use envoy_types::pb::envoy::extensions::compression::gzip::compressor::v3::Gzip;
+use envoy_types::pb::envoy::extensions::compression::zstd::compressor::v3::Zstd;
+use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::compressor::{
+    CommonDirectionConfig, ResponseDirectionConfig,
+};
+use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::compressor_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::compressor::v3::{
+    Compressor, CompressorOverrides, CompressorPerRoute, ResponseDirectionOverrides,
+};
+use portcullis_model::{Compression, ContentCoding, Rule};
+
+use super::Translate;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use crate::names;
+use crate::routes::Site;
+use crate::values::{any, number};
+
+impl Translate for &Compression {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &Site<'_>) -> Vec<EnvoyFilter> {
+        let digest = names::digest(self);
+        let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
+        let enabled = CompressorOverrides {
+            response_direction_config: Some(ResponseDirectionOverrides::default()),
+            ..CompressorOverrides::default()
+        };
+        let filter = |(rank, coding): (usize, &ContentCoding)| EnvoyFilter {
+            name: format!("rule/compressor/{digest}/{rank}"),
+            // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
+            scope: Scope::Route,
+            config: SwitchedConfig {
+                config: any(&compressor(*coding, self.min_length, rank == 0)),
+                on: per_route(Override::Overrides(enabled.clone())),
+                off: Some(per_route(Override::Disabled(true))),
+            },
+        };
+        self.codings.iter().enumerate().map(filter).collect()
+    }
+}
+
+fn compressor(coding: ContentCoding, min_length: u32, is_preferred: bool) -> Compressor {
+    let (name, library) = match coding {
+        ContentCoding::Gzip => ("gzip", any(&Gzip::default())),
+        ContentCoding::Brotli => ("brotli", any(&Brotli::default())),
+        ContentCoding::Zstd => ("zstd", any(&Zstd::default())),
+    };
+    let common = CommonDirectionConfig {
+        min_content_length: Some(number(min_length)),
+        ..CommonDirectionConfig::default()
+    };
+    Compressor {
+        compressor_library: Some(TypedExtensionConfig {
+            name: format!("envoy.compression.{name}.compressor"),
+            typed_config: Some(library),
+        }),
+        response_direction_config: Some(ResponseDirectionConfig {
+            common_config: Some(common),
+            ..ResponseDirectionConfig::default()
+        }),
+        choose_first: is_preferred,
+        ..Compressor::default()
+    }
+}
