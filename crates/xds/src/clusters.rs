@@ -1,5 +1,6 @@
 //! How backends are spoken to: Clusters.
 
+pub(crate) mod load_balancing;
 pub(crate) mod shared;
 
 use std::collections::HashMap;
@@ -53,7 +54,11 @@ pub(crate) fn resource(
     known: Option<&Endpoints>,
     settings: &Settings,
 ) -> Arc<Resource> {
-    let mut cluster = base(name, CONNECT_TIMEOUT);
+    let policy = &used.cluster.policy;
+    // Envoy rejects a timeout of zero.
+    let connect_timeout = policy.connect_timeout.unwrap_or(CONNECT_TIMEOUT).max(Duration::from_millis(1));
+    let mut cluster = base(name, connect_timeout);
+    cluster.lb_policy = load_balancing::policy(&policy.load_balancer).into();
     match known.filter(|known| endpoints::has_names(known)) {
         Some(known) => {
             cluster.cluster_discovery_type = Some(inline(true));
@@ -76,7 +81,8 @@ pub(crate) fn resource(
     let wanted = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
     let negotiates = wanted.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
-    if let Some(options) = http_options(protocol, negotiates, used.variant) {
+    if let Some(mut options) = http_options(protocol, negotiates, used.variant) {
+        options.hash_policy = load_balancing::http_hash_policy(&policy.load_balancer);
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     if let Some(wanted) = &wanted {

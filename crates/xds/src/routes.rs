@@ -29,6 +29,7 @@ use portcullis_model::{
 };
 
 use crate::backends::Backends;
+use crate::clusters::load_balancing::hashes_source_address;
 use crate::{clusters, names};
 
 pub(crate) use hosts::{Hostnames, domain, patterns};
@@ -74,7 +75,11 @@ pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 /// certificate that is shown to it, or is gone.
 pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     used.iter_mut().all(|(_, used)| {
-        let now = backends.cluster(&used.cluster).filter(|now| shows_the_same(&used.cluster, now)).cloned();
+        let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
+        let is_compatible = |now: &&Arc<Cluster>| {
+            shows_the_same(&used.cluster, now) && by_address(&used.cluster) == by_address(now)
+        };
+        let now = backends.cluster(&used.cluster).filter(is_compatible).cloned();
         now.map(|now| used.cluster = now).is_some()
     })
 }
@@ -158,6 +163,13 @@ impl<'m> Upstreams<'m> {
     /// The name of a cluster with the client certificate and TLS defaults of a listener.
     pub(crate) fn cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
         self.variant(key, listener, ClusterVariant::Plain)
+    }
+
+    /// Whether any of these backends is balanced by a hash of the client's address.
+    pub(crate) fn hash_source_address(&self, backends: &[WeightedBackend]) -> bool {
+        let keys = backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
+        let mut clusters = keys.filter_map(|key| self.backends.model.clusters.get(key));
+        clusters.any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
     }
 
     fn variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {

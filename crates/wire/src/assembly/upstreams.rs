@@ -77,7 +77,7 @@ impl<'a> Upstreams<'a> {
                 tls => tls,
             },
         };
-        Ok(Some(kept(before, Cluster::new(key.clone(), tls))))
+        Ok(Some(kept(before, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
     }
 
     /// Takes down where a cluster is. What was refused is nowhere.

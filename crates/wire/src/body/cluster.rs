@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Origin, SubjectName, TlsOptions, Trust,
-    UpstreamName, UpstreamTls,
+    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Origin, SubjectName, TlsOptions,
+    TrafficPolicy, Trust, UpstreamName, UpstreamTls,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,9 @@ use crate::names;
 pub(crate) struct ClusterBody {
     pub(crate) key: ClusterKey,
     pub(crate) tls: Option<UpstreamTlsBody>,
+    /// Proxies of the first release ignore it.
+    #[serde(default, skip_serializing_if = "TrafficPolicy::is_default")]
+    pub(crate) policy: TrafficPolicy,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -53,6 +56,7 @@ impl ClusterBody {
     pub(crate) fn of(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
         ClusterBody {
             key: cluster.key.clone(),
+            policy: cluster.policy.clone(),
             tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::of(tls, defaults)),
         }
     }

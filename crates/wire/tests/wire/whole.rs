@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portcullis_ads::ResourceType;
-use portcullis_model::{Certificate, Model, Route, Rule};
+use portcullis_model::{
+    Certificate, Cluster, HashKey, HeaderName, LoadBalancer, Model, Route, Rule, TrafficPolicy,
+};
 use portcullis_wire::{Assembly, NativeTranslator};
 
 use super::models::{all, assembly, example, examples, is_whole, led_to, written};
@@ -115,7 +118,7 @@ fn change_a_rule(model: &mut Model) -> String {
     );
     let mut rules = first.rules.clone();
     let mut rule = Rule::clone(&rules[0]);
-    rule.timeouts.request = Some(std::time::Duration::from_secs(77));
+    rule.timeouts.request = Some(Duration::from_secs(77));
     rules[0] = Arc::new(rule);
     let changed = Arc::new(Route { rules, ..Route::clone(&first) });
     for port in model.ports.values_mut() {
@@ -128,4 +131,16 @@ fn change_a_rule(model: &mut Model) -> String {
         }
     }
     first.origin.to_string()
+}
+
+#[test]
+fn a_traffic_policy_arrives_unchanged() {
+    let mut model = Model::clone(&example("quickstart"));
+    let key = led_to(&model)[0].clone();
+    let load_balancer = LoadBalancer::ConsistentHash(HashKey::Header(HeaderName::new("x-user").unwrap()));
+    let policy = TrafficPolicy { connect_timeout: Some(Duration::from_millis(250)), load_balancer };
+    let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy });
+    Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::clone(&cluster));
+    let received = assembly(&written(&Arc::new(model))).model().unwrap();
+    assert_eq!(received.clusters.get(&key), Some(&cluster));
 }

@@ -8,6 +8,8 @@ use envoy_types::pb::envoy::extensions::filters::network::tcp_proxy::v3::tcp_pro
 use envoy_types::pb::envoy::extensions::filters::network::tcp_proxy::v3::tcp_proxy::{
     ClusterSpecifier, WeightedCluster,
 };
+use envoy_types::pb::envoy::r#type::v3::HashPolicy;
+use envoy_types::pb::envoy::r#type::v3::hash_policy::{PolicySpecifier, SourceIp};
 use portcullis_model::{HostPattern, L4Route, L4Routes, Listener, Target};
 use portcullis_routing::L4Table;
 
@@ -50,7 +52,13 @@ pub(super) fn connections(
     if clusters.is_empty() {
         return Vec::new();
     }
+    let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(SourceIp {})) };
     let proxy = TcpProxy {
+        hash_policy: upstreams
+            .hash_source_address(&route.backends)
+            .then_some(by_address)
+            .into_iter()
+            .collect(),
         stat_prefix: "tcp".to_owned(),
         access_log: access_log::of(&[listener], Site::Requests, upstreams),
         max_connect_attempts: Some(number(CONNECT_ATTEMPTS)),

@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::core::v3::UdpSocketConfig;
 use envoy_types::pb::envoy::config::listener::v3::{Listener as EnvoyListener, UdpListenerConfig};
-use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_config::RouteSpecifier;
+use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_config::hash_policy::PolicySpecifier;
+use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::udp_proxy_config::{
+    HashPolicy, RouteSpecifier,
+};
 use envoy_types::pb::envoy::extensions::filters::udp::udp_proxy::v3::{Route, UdpProxyConfig};
 use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
@@ -30,22 +33,23 @@ pub(super) fn listener(
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> EnvoyListener {
-    let cluster = port.listeners.iter().find_map(|listener| match &listener.protocol {
+    let target = port.listeners.iter().find_map(|listener| match &listener.protocol {
         ListenerProtocol::Udp(routes) => {
             let table = l4::table(routes);
             let route = l4::chosen(&table, &HostPattern::Any)?;
-            Some(cluster(listener, route, upstreams))
+            Some((cluster(listener, route, upstreams), upstreams.hash_source_address(&route.backends)))
         }
         _ => None,
     });
+    let (cluster, is_hashed) = target.unwrap_or_else(|| (names::ABSENT.to_owned(), false));
+    let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) };
     let proxy = UdpProxyConfig {
+        hash_policies: is_hashed.then_some(by_address).into_iter().collect(),
         stat_prefix: "udp".to_owned(),
         access_log: access_log::of(&port.listeners.iter().collect::<Vec<_>>(), Site::Requests, upstreams),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
         upstream_socket_config: Some(socket()),
-        route_specifier: Some(RouteSpecifier::Matcher(always(
-            cluster.unwrap_or_else(|| names::ABSENT.to_owned()),
-        ))),
+        route_specifier: Some(RouteSpecifier::Matcher(always(cluster))),
         ..UdpProxyConfig::default()
     };
     EnvoyListener {

@@ -175,3 +175,32 @@ fn a_backend_that_comes_to_speak_tls_is_shown_a_certificate() {
         keeps_what_would_be_made(&mut translator, &model);
     }
 }
+
+/// A TCP listener holds the hash key, so it changes with the cluster's policy.
+#[test]
+fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
+    use portcullis_model::{HashKey, L4Route, LoadBalancer};
+    let (mut translator, mut model) = (Translator::new(Settings::default()), model());
+    let backends = route(1, "/").rules[0].backends().to_vec();
+    let route = L4Route {
+        origin: origin("TCPRoute", 1),
+        age: Age::UNKNOWN,
+        hostnames: vec![HostPattern::Any],
+        backends,
+    };
+    let tcp = Listener {
+        protocol: ListenerProtocol::Tcp(vec![Arc::new(route)]),
+        ..Listener::clone(&listener(1, "/"))
+    };
+    model.ports.insert(address(1), Port { listeners: vec![Arc::new(tcp)].into() }.into());
+    for balancer in [
+        LoadBalancer::LeastRequest,
+        LoadBalancer::ConsistentHash(HashKey::SourceAddress),
+        LoadBalancer::LeastRequest,
+    ] {
+        let mut changed = Cluster::new(cluster(1), None);
+        changed.policy.load_balancer = balancer;
+        Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(changed));
+        keeps_what_would_be_made(&mut translator, &model);
+    }
+}

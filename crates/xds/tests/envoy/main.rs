@@ -9,3 +9,4 @@ mod refusals;
 mod resources;
 mod rig;
 mod serving;
+mod traffic_policy;

@@ -1,0 +1,35 @@
+//! A cluster's load balancer, and the hash keys of the proxies that use it.
+
+use envoy_types::pb::envoy::config::cluster::v3::cluster::LbPolicy;
+use envoy_types::pb::envoy::config::route::v3::route_action::HashPolicy;
+use envoy_types::pb::envoy::config::route::v3::route_action::hash_policy::{
+    ConnectionProperties, Header, PolicySpecifier,
+};
+use portcullis_model::{HashKey, LoadBalancer};
+
+/// Envoy's load balancer. Consistent hashing is Maglev, as in Envoy Gateway.
+pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
+    match balancer {
+        LoadBalancer::LeastRequest => LbPolicy::LeastRequest,
+        LoadBalancer::ConsistentHash(_) => LbPolicy::Maglev,
+    }
+}
+
+/// The hash key of HTTP requests. It is set on the cluster, so that changing it touches no route table.
+pub(super) fn http_hash_policy(balancer: &LoadBalancer) -> Vec<HashPolicy> {
+    let key = match balancer {
+        LoadBalancer::LeastRequest => return Vec::new(),
+        LoadBalancer::ConsistentHash(HashKey::Header(name)) => {
+            PolicySpecifier::Header(Header { header_name: name.as_str().to_owned(), regex_rewrite: None })
+        }
+        LoadBalancer::ConsistentHash(HashKey::SourceAddress) => {
+            PolicySpecifier::ConnectionProperties(ConnectionProperties { source_ip: true })
+        }
+    };
+    vec![HashPolicy { policy_specifier: Some(key), terminal: false }]
+}
+
+/// Whether TCP and UDP listeners have to hash the client's address for this balancer. They have no other key.
+pub(crate) fn hashes_source_address(balancer: &LoadBalancer) -> bool {
+    *balancer == LoadBalancer::ConsistentHash(HashKey::SourceAddress)
+}
