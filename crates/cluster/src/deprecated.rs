@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portcullis_api::ObjectKey;
-use portcullis_fleet::cluster::{Fleet, Supply};
+use portcullis_fleet::cluster::{Fleet, PodInputs};
 use portcullis_store::ChangeSet;
 use tokio::sync::watch::Receiver;
 
@@ -109,7 +109,7 @@ impl FleetInputs<'_> {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `desired`")]
     #[must_use]
-    pub fn demands(&self, supply: &dyn Fn(&Fleet) -> Supply) -> BTreeMap<ObjectKey, DesiredFleet> {
+    pub fn demands(&self, supply: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
         self.desired(supply)
     }
 }

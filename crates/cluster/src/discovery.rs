@@ -25,8 +25,8 @@ use tokio::time::timeout;
 
 /// Reports the served kinds and their CRDs' bundle versions, at the start and on every change. `refresh` triggers a
 /// new discovery request.
-pub(crate) async fn follow(client: Client, messages: Sender<FeedMessage>, refresh: Arc<Notify>) {
-    let definitions = crds::follow(client.clone(), &messages, &refresh);
+pub(crate) async fn run(client: Client, messages: Sender<FeedMessage>, refresh: Arc<Notify>) {
+    let definitions = crds::run(client.clone(), &messages, &refresh);
     tokio::join!(definitions, poll(client, &messages, &refresh));
 }
 

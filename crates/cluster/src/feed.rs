@@ -41,7 +41,7 @@ impl Feed {
         let (sender, messages) = channel(MESSAGE_QUEUE_CAPACITY);
         let refresh = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
-        tasks.spawn(discovery::follow(client.clone(), sender.clone(), Arc::clone(&refresh)));
+        tasks.spawn(discovery::run(client.clone(), sender.clone(), Arc::clone(&refresh)));
         Self {
             client,
             cache: WatchCache::new(Instant::now()),
@@ -97,7 +97,7 @@ impl Feed {
     fn execute(&mut self, command: Command) {
         match command {
             Command::Watch { kind, version, task_id } => {
-                let task = self.tasks.spawn(follow(
+                let task = self.tasks.spawn(watch_kind(
                     self.client.clone(),
                     kind,
                     version,
@@ -125,7 +125,7 @@ fn abort(task: Option<AbortHandle>) {
     }
 }
 
-async fn follow(
+async fn watch_kind(
     client: Client,
     kind: Kind,
     version: &'static str,
@@ -136,16 +136,11 @@ async fn follow(
     let wrap = move |event: Event| FeedMessage::Watch { kind, task_id, event };
     match watch_scope(kind) {
         WatchScope::Whole => {
-            watch::follow(watch::all::<RawObject>(client, &resource), None, messages, wrap).await
+            watch::run(watch::all::<RawObject>(client, &resource), None, messages, wrap).await
         }
         WatchScope::Referenced => {
-            watch::follow(
-                watch::all::<PartialObjectMeta<RawObject>>(client, &resource),
-                None,
-                messages,
-                wrap,
-            )
-            .await;
+            watch::run(watch::all::<PartialObjectMeta<RawObject>>(client, &resource), None, messages, wrap)
+                .await;
         }
     }
 }

@@ -170,7 +170,7 @@ impl State {
         let known = self.objects.get(path);
         let uid =
             known.map_or_else(|| json!(format!("uid of {path}")), |known| known["metadata"]["uid"].clone());
-        if body["metadata"].get("uid").is_some_and(|wanted| *wanted != uid || known.is_none()) {
+        if body["metadata"].get("uid").is_some_and(|expected| *expected != uid || known.is_none()) {
             return (409, Value::Null);
         }
         let mut object = body.clone();
@@ -189,8 +189,8 @@ impl State {
         }
         let Some(mut object) = self.objects.get(path).cloned() else { return (404, Value::Null) };
         for field in ["resourceVersion", "uid"] {
-            let wanted = body["metadata"].get(field);
-            if wanted.is_some_and(|wanted| *wanted != object["metadata"][field]) {
+            let expected = body["metadata"].get(field);
+            if expected.is_some_and(|expected| *expected != object["metadata"][field]) {
                 return (409, Value::Null);
             }
         }

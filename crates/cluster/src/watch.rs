@@ -20,7 +20,7 @@ use tokio::time::timeout;
 ///
 /// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again only if its
 /// resource version has expired (410).
-pub(crate) async fn follow<K, O, T>(
+pub(crate) async fn run<K, O, T>(
     api: Api<K>,
     labels: Option<&str>,
     events: Sender<T>,
@@ -52,7 +52,7 @@ where
 {
     let (sender, receiver) = watch::channel(None);
     let mut events = watcher::watch_object(api, name).default_backoff().boxed();
-    let follow = async move {
+    let task = async move {
         loop {
             let event = tokio::select! {
                 event = events.next() => event,
@@ -65,7 +65,7 @@ where
             }
         }
     };
-    tokio::spawn(follow);
+    tokio::spawn(task);
     receiver
 }
 

@@ -13,7 +13,7 @@ use crate::rules::{NOT_A_MANIFEST, NOT_AN_OBJECT, NOT_YAML, TOO_LARGE, TOO_MANY_
 use crate::yaml::{self, Content, InvalidDocument, Location, Node, ParseError, Scalar};
 use crate::{encoding, invisible};
 pub(crate) use definition::Definition;
-use portcullis_api::diagnostic::{Capped, grouped};
+use portcullis_api::diagnostic::{CappedDiagnostics, with_separators};
 use portcullis_api::{Admitted, Diagnostic, FieldPath, Kind, Object, Position, admit};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -113,9 +113,9 @@ struct DocumentCollector<'a> {
     namespace: Option<&'a str>,
     contents: Contents,
     layouts: Layouts,
-    diagnostics: Capped,
+    diagnostics: CappedDiagnostics,
     /// Errors that make the whole file unusable.
-    parse_errors: Capped,
+    parse_errors: CappedDiagnostics,
     /// The protecting policies, kept in case the file turns out to be unusable.
     policies: Vec<(Definition, Node)>,
     rejected_nodes: usize,
@@ -130,8 +130,8 @@ impl<'a> DocumentCollector<'a> {
             namespace,
             contents: Contents::default(),
             layouts: Layouts::default(),
-            diagnostics: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
-            parse_errors: Capped::new(MAX_DIAGNOSTICS_PER_RULE),
+            diagnostics: CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE),
+            parse_errors: CappedDiagnostics::new(MAX_DIAGNOSTICS_PER_RULE),
             policies: Vec::new(),
             rejected_nodes: 0,
             follows_object: false,
@@ -234,7 +234,7 @@ impl<'a> DocumentCollector<'a> {
     fn count_rejected(&mut self, nodes: usize, location: Location) {
         self.rejected_nodes += nodes;
         if self.rejected_nodes > MAX_REJECTED_NODES {
-            let limit = grouped(MAX_REJECTED_NODES);
+            let limit = with_separators(MAX_REJECTED_NODES);
             let message =
                 format!("the rejected objects up to here have more than {limit} nodes; reading stops");
             self.parse_error(ParseError::of(&TOO_MANY_REJECTED, location, message));

@@ -20,7 +20,7 @@ pub(crate) use scalar::Scalar;
 use crate::limits::MAX_OBJECT_NODES;
 use crate::rules::{NOT_YAML, TOO_LARGE};
 use budget::Budget;
-use portcullis_api::diagnostic::grouped;
+use portcullis_api::diagnostic::with_separators;
 use portcullis_api::field_path::Step;
 use portcullis_api::{FieldPath, Rule};
 use std::fmt;
@@ -66,7 +66,7 @@ impl ParseError {
 
     /// An object exceeds the node limit.
     pub(crate) fn object_too_large(location: Location) -> Self {
-        let message = format!("an object with more than {} nodes", grouped(MAX_OBJECT_NODES));
+        let message = format!("an object with more than {} nodes", with_separators(MAX_OBJECT_NODES));
         Self::of(&TOO_LARGE, location, message)
             .with_hint("split the object, or move the file if it is not a manifest")
     }

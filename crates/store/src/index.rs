@@ -95,7 +95,7 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
         buckets.insert(Bucket::gateways_of(gateway.spec.gateway_class_name.as_str()));
     }
     for selector in object.policy().into_iter().flat_map(|policy| &policy.target_selectors) {
-        let target = kind.meant_target(selector.group.as_str(), selector.kind.as_str());
+        let target = kind.intended_target(selector.group.as_str(), selector.kind.as_str());
         buckets.extend(target.map(|target| Bucket::selecting(kind, target)));
     }
     references::parents(object, &key.namespace, &mut |parent| {

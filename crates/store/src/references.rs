@@ -75,7 +75,7 @@ impl Targets<'_> {
         references: impl IntoIterator<Item = &'r PolicyTargetRef>,
     ) {
         for reference in references {
-            if let Some(kind) = policy.meant_target(reference.group.as_str(), reference.kind.as_str()) {
+            if let Some(kind) = policy.intended_target(reference.group.as_str(), reference.kind.as_str()) {
                 (self.visit)(ObjectKey::new(kind, self.own_namespace, reference.name.as_str()));
             }
         }

@@ -181,7 +181,8 @@ fn needs_address(gateway: &Gateway) -> bool {
     addresses.is_empty()
         || addresses.iter().any(|address| {
             // The Service behind a cluster IP needs an endpoint address too.
-            address.address_type == AddressType::IpAddress && (address.is_open() || address.is_in_cluster())
+            address.address_type == AddressType::IpAddress
+                && (address.is_unspecified() || address.is_in_cluster())
         })
 }
 

@@ -43,7 +43,7 @@ impl DeferredObject {
     /// The API version it was read in, or `None` for a deletion.
     pub(super) fn version(&self) -> Option<&'static str> {
         match &self.change {
-            DeferredChange::Version(received) => Some(received.held.version),
+            DeferredChange::Version(received) => Some(received.observed.version),
             DeferredChange::Deleted(_) => None,
         }
     }
@@ -159,10 +159,10 @@ impl WatchCache {
     pub(super) fn await_deferred_policies(&mut self, dependency: &Dependency, keys: &[ObjectKey]) {
         let Dependency::InNamespace(Kind::BackendTlsPolicy, namespace) = dependency else { return };
         let is_policy = |key: &&ObjectKey| key.kind == Kind::BackendTlsPolicy && key.namespace == *namespace;
-        let held: Vec<Dependency> =
+        let policies: Vec<Dependency> =
             self.deferred.keys().filter(is_policy).cloned().map(Dependency::Object).collect();
         for key in keys.iter().filter(|key| !key.kind.is_policy()) {
-            for policy in &held {
+            for policy in &policies {
                 if self
                     .deferred
                     .get_mut(key)

@@ -2,7 +2,7 @@
 
 use super::WatchCache;
 use super::deferred::DeferredObject;
-use super::received::{Admission, ReceivedObject, held};
+use super::received::{Admission, ReceivedObject, observed};
 use crate::batch::{Observation, ObservedObject};
 use crate::kinds::{WatchScope, watch_scope, writes_status_of};
 use crate::raw::RawObject;
@@ -54,7 +54,7 @@ impl WatchCache {
             }
             if known.fingerprint == raw.fingerprint && known.version == version {
                 known.resource_version = resource_version;
-                self.observe(&key, Some(held(version, &raw)));
+                self.observe(&key, Some(observed(version, &raw)));
                 return;
             }
         }
@@ -78,7 +78,7 @@ impl WatchCache {
 
     /// Delivers an object that has nothing left to wait for.
     pub(super) fn deliver(&mut self, received: ReceivedObject) {
-        let ReceivedObject { key, resource_version, fingerprint, held, admission, targets } = received;
+        let ReceivedObject { key, resource_version, fingerprint, observed, admission, targets } = received;
         let old = self.delivered.remove(&key);
         self.count_endpoints(old.as_ref().and_then(|old| old.service.as_ref()), false);
         let service = service_of(&key, &admission);
@@ -91,19 +91,19 @@ impl WatchCache {
                 }
                 self.batch.changes.push(Change::Put(object));
             }
-            Admission::Rejected(refusal) => {
-                for diagnostic in &refusal.diagnostics {
+            Admission::Rejected(error) => {
+                for diagnostic in &error.diagnostics {
                     tracing::warn!(%diagnostic, "rejected an invalid object from the cluster");
                 }
                 if old.as_ref().is_some_and(|old| !old.is_rejected) {
                     self.batch.changes.push(Change::Remove(key.clone()));
                 }
-                self.batch.changes.push(Change::Report(Report::Refused(key.clone(), refusal)));
+                self.batch.changes.push(Change::Report(Report::Refused(key.clone(), error)));
             }
         }
         self.update_referrers(&key, old.as_ref().map(|old| &*old.targets), Some(&targets));
-        let version = held.version;
-        self.observe(&key, Some(held));
+        let version = observed.version;
+        self.observe(&key, Some(observed));
         self.delivered.insert(
             key.clone(),
             DeliveredObject { version, resource_version, fingerprint, is_rejected, targets, service },
@@ -144,19 +144,19 @@ impl WatchCache {
         }
     }
 
-    fn observe(&mut self, key: &ObjectKey, held: Option<ObservedObject>) {
+    fn observe(&mut self, key: &ObjectKey, observed: Option<ObservedObject>) {
         if key.kind.is_policy() || key.kind == Kind::EnvoyProxy {
-            self.report_ancestors(key, held.as_ref());
+            self.report_ancestors(key, observed.as_ref());
         }
         if writes_status_of(key.kind) {
-            self.batch.seen.push(Observation { key: key.clone(), held });
+            self.batch.seen.push(Observation { key: key.clone(), held: observed });
         }
     }
 
     /// Reports the ancestor entries in a status. A policy's list may have no room for ours, and in an EnvoyProxy's
     /// list we have to remove the entries of deleted objects.
-    fn report_ancestors(&mut self, policy: &ObjectKey, held: Option<&ObservedObject>) {
-        let status = held.map(ObservedObject::status).unwrap_or_default();
+    fn report_ancestors(&mut self, policy: &ObjectKey, observed: Option<&ObservedObject>) {
+        let status = observed.map(ObservedObject::status).unwrap_or_default();
         let entries = AncestorEntry::read(&status, &policy.namespace);
         self.batch.changes.push(if entries.is_empty() {
             Change::Retract(ReportKey::Ancestors(policy.clone()))

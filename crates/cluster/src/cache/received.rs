@@ -6,7 +6,7 @@ use crate::kinds::is_deferrable;
 use crate::raw::RawObject;
 use crate::resource_version::ResourceVersion;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
-use portcullis_store::{Refusal, each_target};
+use portcullis_store::{AdmissionError, each_target};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub(super) enum Admission {
     Admitted(Object),
     /// Invalid, because it was stored under an older or less strict CRD.
-    Rejected(Arc<Refusal>),
+    Rejected(Arc<AdmissionError>),
 }
 
 /// An object from the API server, after admission.
@@ -25,7 +25,7 @@ pub(super) struct ReceivedObject {
     pub(super) resource_version: ResourceVersion,
     pub(super) fingerprint: u64,
     /// Its live state, for kinds whose status we write.
-    pub(super) held: ObservedObject,
+    pub(super) observed: ObservedObject,
     pub(super) admission: Admission,
     /// Its explicit and implicit references, sorted and deduplicated.
     pub(super) targets: Arc<[ObjectKey]>,
@@ -35,7 +35,7 @@ impl ReceivedObject {
     /// Runs admission with the same defaults and rules as for files.
     pub(super) fn admit(key: ObjectKey, version: &'static str, raw: RawObject) -> Self {
         let resource_version = ResourceVersion::new(raw.resource_version());
-        let held = held(version, &raw);
+        let observed = observed(version, &raw);
         let fingerprint = raw.fingerprint;
         let admission = admission(&key, version, raw.written);
         let targets = match &admission {
@@ -44,12 +44,12 @@ impl ReceivedObject {
             Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
             _ => Arc::default(),
         };
-        Self { key, resource_version, fingerprint, held, admission, targets }
+        Self { key, resource_version, fingerprint, observed, admission, targets }
     }
 }
 
 /// The live state of an object.
-pub(super) fn held(version: &'static str, raw: &RawObject) -> ObservedObject {
+pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject {
     ObservedObject {
         version,
         uid: raw.uid().into(),
@@ -69,7 +69,9 @@ fn admission(key: &ObjectKey, version: &str, mut written: Value) -> Admission {
     let admitted = admit(written);
     match admitted.object {
         Some(object) if object.key() == *key => Admission::Admitted(object),
-        _ => Admission::Rejected(Arc::new(Refusal { diagnostics: admitted.diagnostics, written: copy })),
+        _ => {
+            Admission::Rejected(Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written: copy }))
+        }
     }
 }
 

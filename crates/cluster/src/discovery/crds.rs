@@ -22,7 +22,7 @@ const BUNDLE_VERSION: &str = "gateway.networking.k8s.io/bundle-version";
 type Definition = PartialObjectMeta<RawObject>;
 
 /// Triggers discovery whenever the CRD of one of our kinds changes, and reports the bundle versions.
-pub(super) async fn follow(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
+pub(super) async fn run(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
     let definitions = ApiResource::erase::<CustomResourceDefinition>(&());
     let (sender, mut events) = channel(1);
     let api = watch::all::<Definition>(client, &definitions);
@@ -39,7 +39,7 @@ pub(super) async fn follow(client: Client, messages: &Sender<FeedMessage>, refre
             }
         }
     };
-    tokio::join!(watch::follow(api, None, sender, |event: Event<Definition>| event), handle);
+    tokio::join!(watch::run(api, None, sender, |event: Event<Definition>| event), handle);
 }
 
 /// The state of the CRD watch.

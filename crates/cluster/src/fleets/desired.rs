@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::gateway::{Gateway, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_fleet::cluster::{Fleet, Port, Supply, objects};
+use portcullis_fleet::cluster::{Fleet, PodInputs, Port, objects};
 use portcullis_store::{Bucket, Store};
 
 use super::DesiredFleet;
@@ -39,7 +39,7 @@ pub struct FleetInputs<'a> {
 
 impl FleetInputs<'_> {
     /// The desired state of each fleet. `pod_inputs` provides what its pods need from the controller.
-    pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> Supply) -> BTreeMap<ObjectKey, DesiredFleet> {
+    pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
         let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
         for object in self.store.list(Kind::Gateway) {
@@ -68,8 +68,8 @@ impl FleetInputs<'_> {
             }
         }
         let computed = fleets.into_iter().map(|(owner, fleet)| {
-            let demand = demand(&fleet, &pod_inputs(&fleet));
-            (owner, demand)
+            let desired_fleet = desired_fleet(&fleet, &pod_inputs(&fleet));
+            (owner, desired_fleet)
         });
         let mut desired: BTreeMap<ObjectKey, DesiredFleet> = computed.collect();
         for (owner, stay) in unchanged {
@@ -134,7 +134,7 @@ pub(crate) fn declared_ports(
     ports
 }
 
-fn demand(fleet: &Fleet, pod_inputs: &Supply) -> DesiredFleet {
+fn desired_fleet(fleet: &Fleet, pod_inputs: &PodInputs) -> DesiredFleet {
     let uid = Arc::clone(&fleet.uid);
     match objects(fleet, pod_inputs) {
         Ok(manifests) => DesiredFleet::Objects { uid, manifests: manifests.into() },

@@ -35,18 +35,18 @@ impl Action {
 }
 
 /// The actions that a fleet needs, in order.
-pub(super) fn actions(observed: &ObservedState, controller: &str, demand: &DesiredFleet) -> Vec<Action> {
-    let DesiredFleet::Objects { uid, manifests } = demand else { return Vec::new() };
+pub(super) fn actions(observed: &ObservedState, controller: &str, desired: &DesiredFleet) -> Vec<Action> {
+    let DesiredFleet::Objects { uid, manifests } = desired else { return Vec::new() };
     let mut actions = Vec::new();
-    let mut wanted = BTreeSet::new();
+    let mut desired_ids = BTreeSet::new();
     for manifest in manifests.iter() {
         let id = id(manifest);
         actions.extend(apply(observed.get(&id), controller, uid, &id, manifest));
-        wanted.insert(id);
+        desired_ids.insert(id);
     }
     let stale = observed
         .objects()
-        .filter(|(id, object)| !wanted.contains(*id) && is_created_for(object, controller, uid));
+        .filter(|(id, object)| !desired_ids.contains(*id) && is_created_for(object, controller, uid));
     actions.extend(stale.map(|(id, object)| Action::Delete { id: id.clone(), uid: object.uid().to_owned() }));
     actions
 }

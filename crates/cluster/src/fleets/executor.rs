@@ -59,8 +59,8 @@ impl Executor {
         cancellation: &mut CancellationToken,
     ) -> Option<Result<(), ApiError>> {
         let _permit = cancellation.wait(self.permits.acquire()).await?.ok()?;
-        let asked = timeout(REQUEST_TIMEOUT, send(&self.client, action)).await;
-        Some(asked.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))))
+        let result = timeout(REQUEST_TIMEOUT, send(&self.client, action)).await;
+        Some(result.unwrap_or_else(|_| Err(ApiError::timeout(REQUEST_TIMEOUT))))
     }
 }
 

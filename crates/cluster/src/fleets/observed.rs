@@ -128,7 +128,7 @@ pub(super) async fn start_watch(client: Client, target: WatchTarget, sender: Sen
         WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), None),
     };
     let api = watch::all::<RawObject>(client, &resource);
-    watch::follow(api, labels, sender, |event| Message::Watch(target, event)).await;
+    watch::run(api, labels, sender, |event| Message::Watch(target, event)).await;
 }
 
 /// The API path of an object.

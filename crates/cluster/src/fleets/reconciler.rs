@@ -147,7 +147,7 @@ impl Reconciler {
 
     /// Starts watching nodes the first time that their addresses are needed.
     fn watch_nodes_if_needed(&mut self, desired: &DesiredFleets) {
-        let uses_node_ports = |demand: &DesiredFleet| match demand {
+        let uses_node_ports = |desired_fleet: &DesiredFleet| match desired_fleet {
             DesiredFleet::Objects { manifests, .. } => manifests.iter().any(|manifest| {
                 manifest.resource == Resource::Service
                     && manifest.body.pointer("/spec/type").and_then(Value::as_str) == Some("NodePort")
@@ -162,9 +162,9 @@ impl Reconciler {
 
     fn write(&mut self, desired: &DesiredFleets) {
         let mut due: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
-        for demand in desired.values() {
-            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = demand;
-            due.insert(Arc::clone(uid), actions(&self.observed, &self.controller, demand));
+        for desired_fleet in desired.values() {
+            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
+            due.insert(Arc::clone(uid), actions(&self.observed, &self.controller, desired_fleet));
         }
         let owners: BTreeSet<&str> = due.keys().map(|owner| &**owner).collect();
         for (owner, action) in orphaned(&self.observed, &self.controller, &owners) {
@@ -192,9 +192,9 @@ impl Reconciler {
     }
 
     fn report_statuses(&mut self, desired: &DesiredFleets) {
-        let now = desired.iter().map(|(fleet, demand)| {
-            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = demand;
-            (fleet.clone(), fleet_status(&self.observed, fleet, demand, self.failures.get(uid)))
+        let now = desired.iter().map(|(fleet, desired_fleet)| {
+            let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
+            (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, self.failures.get(uid)))
         });
         let now: BTreeMap<ObjectKey, FleetStatus> = now.collect();
         let nothing = |fleet: &ObjectKey| FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };

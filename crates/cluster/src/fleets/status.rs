@@ -22,11 +22,11 @@ const MAX_ADDRESSES: usize = 16;
 pub(super) fn fleet_status(
     observed: &ObservedState,
     fleet: &ObjectKey,
-    demand: &DesiredFleet,
+    desired: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> FleetStatus {
     let none = FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
-    match demand {
+    match desired {
         DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..none },
         DesiredFleet::Objects { manifests, .. } => {
             let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);

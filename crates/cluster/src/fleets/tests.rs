@@ -26,7 +26,7 @@ fn manifest(resource: Resource, spec: &Value) -> Manifest {
     Manifest { resource, name: "web".to_owned(), may_be_foreign: false, body }
 }
 
-fn demand(manifests: Vec<Manifest>) -> DesiredFleet {
+fn desired_fleet(manifests: Vec<Manifest>) -> DesiredFleet {
     DesiredFleet::Objects { uid: "u".into(), manifests: manifests.into() }
 }
 
@@ -65,13 +65,13 @@ fn applied(action: &Action, more: &Value) -> (Resource, Value) {
 
 #[test]
 fn an_object_is_applied_once_and_again_after_it_drifts() {
-    let wanted = demand(vec![manifest(Resource::Service, &json!({"ports": [{"port": 80}]}))]);
-    let first = actions(&observed(&[]), US, &wanted);
+    let desired = desired_fleet(vec![manifest(Resource::Service, &json!({"ports": [{"port": 80}]}))]);
+    let first = actions(&observed(&[]), US, &desired);
     assert!(matches!(first.as_slice(), [Action::Create { may_be_foreign: false, .. }]), "{first:?}");
     let (resource, mut object) = applied(&first[0], &json!({}));
-    assert_eq!(actions(&observed(&[(resource, object.clone())]), US, &wanted), []);
+    assert_eq!(actions(&observed(&[(resource, object.clone())]), US, &desired), []);
     object["spec"]["ports"][0]["port"] = 81.into();
-    let again = actions(&observed(&[(resource, object)]), US, &wanted);
+    let again = actions(&observed(&[(resource, object)]), US, &desired);
     let [Action::Update { body, .. }] = again.as_slice() else { panic!("{again:?}") };
     assert_eq!(body["metadata"]["uid"], "1", "the update is conditional on the uid");
 }
@@ -79,16 +79,17 @@ fn an_object_is_applied_once_and_again_after_it_drifts() {
 /// The live object still has every desired field, so only the hash shows the difference.
 #[test]
 fn a_removed_field_triggers_an_update() {
-    let before = demand(vec![manifest(Resource::Service, &json!({"ports": [], "sessionAffinity": "None"}))]);
+    let before =
+        desired_fleet(vec![manifest(Resource::Service, &json!({"ports": [], "sessionAffinity": "None"}))]);
     let object = applied(&actions(&observed(&[]), US, &before)[0], &json!({}));
-    let now = demand(vec![manifest(Resource::Service, &json!({"ports": []}))]);
+    let now = desired_fleet(vec![manifest(Resource::Service, &json!({"ports": []}))]);
     assert!(matches!(actions(&observed(&[object]), US, &now).as_slice(), [Action::Update { .. }]));
 }
 
 #[test]
 fn objects_of_other_owners_are_neither_changed_nor_deleted() {
-    let wanted = demand(vec![manifest(Resource::Service, &json!({}))]);
-    let ours = applied(&actions(&observed(&[]), US, &wanted)[0], &json!({}));
+    let desired = desired_fleet(vec![manifest(Resource::Service, &json!({}))]);
+    let ours = applied(&actions(&observed(&[]), US, &desired)[0], &json!({}));
     let owners = BTreeSet::from(["u"]);
     let with = |pointer: &str, value: Value| {
         let (resource, mut object) = ours.clone();
@@ -97,9 +98,9 @@ fn objects_of_other_owners_are_neither_changed_nor_deleted() {
     };
     let other_owner = with("/metadata/ownerReferences/0/uid", "other".into());
     // Create reads the object first, and so finds that it exists.
-    assert!(matches!(actions(&other_owner, US, &wanted).as_slice(), [Action::Create { .. }]));
+    assert!(matches!(actions(&other_owner, US, &desired).as_slice(), [Action::Create { .. }]));
     assert_eq!(orphaned(&other_owner, US, &owners).len(), 1, "its owner no longer has a fleet");
-    let nothing = demand(Vec::new());
+    let nothing = desired_fleet(Vec::new());
     assert_eq!(
         actions(&with("/metadata/annotations/portcullis.dev~1controller", "theirs".into()), US, &nothing),
         []
@@ -116,30 +117,30 @@ fn objects_of_other_owners_are_neither_changed_nor_deleted() {
 
 #[test]
 fn a_fleet_with_unusable_settings_is_left_unchanged() {
-    let wanted = demand(vec![manifest(Resource::Service, &json!({}))]);
-    let object = applied(&actions(&observed(&[]), US, &wanted)[0], &json!({}));
+    let desired = desired_fleet(vec![manifest(Resource::Service, &json!({}))]);
+    let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({}));
     let stay = DesiredFleet::Stay { uid: "u".into(), why: "no such EnvoyProxy".into() };
     let observed = observed(&[object]);
     assert_eq!(actions(&observed, US, &stay), []);
     assert_eq!(orphaned(&observed, US, &BTreeSet::from(["u"])), []);
-    assert_eq!(seen(&observed, &stay, None), (None, Some("no such EnvoyProxy".to_owned())));
+    assert_eq!(status_of(&observed, &stay, None), (None, Some("no such EnvoyProxy".to_owned())));
 }
 
-fn seen(
+fn status_of(
     observed: &ObservedState,
-    demand: &DesiredFleet,
+    desired_fleet: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> (Option<String>, Option<String>) {
     let gateway = ObjectKey::new(Kind::Gateway, "n", "web");
-    let FleetStatus { addresses, awaits, .. } = fleet_status(observed, &gateway, demand, failure);
+    let FleetStatus { addresses, awaits, .. } = fleet_status(observed, &gateway, desired_fleet, failure);
     (addresses.map(|addresses| format!("{addresses:?}")), awaits.map(|awaits| awaits.to_string()))
 }
 
 #[test]
 fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
     let at = |spec: Value, status: Value| {
-        let wanted = demand(vec![manifest(Resource::Service, &spec)]);
-        let object = applied(&actions(&observed(&[]), US, &wanted)[0], &json!({"status": status}));
+        let desired = desired_fleet(vec![manifest(Resource::Service, &spec)]);
+        let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
         let (resource, mut object) = object;
         object["spec"]["clusterIPs"] = json!(["10.96.0.1"]);
         let mut observed = observed(&[(resource, object)]);
@@ -149,7 +150,7 @@ fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
             let node = json!({"metadata": {"name": name}, "status": {"addresses": addresses}});
             observed.handle_event(WatchTarget::Nodes, Event::Applied(raw(&node)));
         }
-        seen(&observed, &wanted, None).0.unwrap()
+        status_of(&observed, &desired, None).0.unwrap()
     };
     let balancer = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}, {"hostname": "lb.example"}]}});
     assert_eq!(at(json!({"type": "LoadBalancer"}), balancer), "[Ip(198.51.100.1), Hostname(\"lb.example\")]");
@@ -160,12 +161,12 @@ fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
 
 #[test]
 fn a_fleet_without_a_ready_pod_reports_why() {
-    let wanted = demand(vec![manifest(Resource::Deployment, &json!({}))]);
+    let desired = desired_fleet(vec![manifest(Resource::Deployment, &json!({}))]);
     let awaits = |status: Value, failure: Option<&str>| {
-        let object = applied(&actions(&observed(&[]), US, &wanted)[0], &json!({"status": status}));
-        seen(&observed(&[object]), &wanted, failure.map(Arc::from).as_ref()).1
+        let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
+        status_of(&observed(&[object]), &desired, failure.map(Arc::from).as_ref()).1
     };
-    assert_eq!(seen(&observed(&[]), &wanted, None).1.unwrap(), "Deployment n/web is being created");
+    assert_eq!(status_of(&observed(&[]), &desired, None).1.unwrap(), "Deployment n/web is being created");
     assert_eq!(awaits(json!({}), None).unwrap(), "no pod of Deployment n/web is ready");
     let failing = json!({"conditions": [
         {"type": "ReplicaFailure", "status": "True", "message": "pods are forbidden: exceeded quota"},

@@ -95,11 +95,12 @@ fn desired<'a>(
 fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
     let entries = &gateway.spec.addresses;
     let named = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
-    let own = store.in_cluster(key).unwrap_or_default();
+    let own = store.cluster_ips(key).unwrap_or_default();
     let mut addresses: Vec<IpAddr> =
-        named.filter(|ip| !store.taken(key).contains(ip) && !own.contains(ip)).collect();
-    if entries.is_empty() || entries.iter().any(|entry| entry.is_open() || entry.is_in_cluster()) {
-        addresses.extend(store.allotted(key).or_else(|| store.default_addresses()).unwrap_or_default());
+        named.filter(|ip| !store.conflicting_addresses(key).contains(ip) && !own.contains(ip)).collect();
+    if entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster()) {
+        addresses
+            .extend(store.allocated_addresses(key).or_else(|| store.default_addresses()).unwrap_or_default());
     }
     let ports: Vec<u16> = gateway.spec.listeners.iter().map(|listener| listener.port.get()).collect();
     addresses.retain(|ip| {

@@ -148,9 +148,9 @@ async fn retries_stop_when_the_gateway_is_deleted() {
     let changes = fixture.store.apply([gone]);
     assert!(fixture.writer.is_affected_by(&changes));
     fixture.settle().await;
-    let asked = fixture.cluster.requests().len();
+    let requests_before = fixture.cluster.requests().len();
     sleep(Duration::from_secs(600)).await;
-    assert_eq!(fixture.cluster.requests().len(), asked);
+    assert_eq!(fixture.cluster.requests().len(), requests_before);
 }
 
 /// Labels are not enough: only an owner reference to the Gateway makes it ours.

@@ -26,8 +26,8 @@ impl Merger<'_> {
         };
         let foreign = before.iter().filter(|condition| !is_ours(condition)).count();
         let room = MAX_CONDITIONS.saturating_sub(foreign);
-        let mut wanted: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
-        let mut after = Vec::with_capacity(before.len().max(wanted.len()));
+        let mut unplaced: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
+        let mut after = Vec::with_capacity(before.len().max(unplaced.len()));
         for condition in before {
             if !is_ours(condition) {
                 after.push(condition.clone());
@@ -36,12 +36,12 @@ impl Merger<'_> {
             if observed_generation(condition) > Some(self.observed_generation) {
                 return Err(NewerGeneration);
             }
-            let slot = wanted.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
+            let slot = unplaced.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
             if let Some(ours) = slot.and_then(Option::take) {
                 after.push(self.with_transition_time(ours, Some(condition)));
             }
         }
-        after.extend(wanted.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
+        after.extend(unplaced.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
         Ok(after)
     }
 

@@ -73,14 +73,14 @@ impl Merger<'_> {
         };
         let foreign = before.iter().filter(|entry| !is_ours(entry)).count();
         let room = entries.max.saturating_sub(foreign);
-        let mut wanted: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
-        let mut merged = Vec::with_capacity(foreign + wanted.len());
+        let mut unplaced: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
+        let mut merged = Vec::with_capacity(foreign + unplaced.len());
         for entry in before {
             if !is_ours(entry) {
                 merged.push(entry.clone());
                 continue;
             }
-            let slot = wanted.iter_mut().find(|slot| slot.is_some_and(|ours| entries.same(ours, entry)));
+            let slot = unplaced.iter_mut().find(|slot| slot.is_some_and(|ours| entries.same(ours, entry)));
             let ours = slot.and_then(Option::take).filter(|ours| entries.should_keep(ours));
             let conditions = self.conditions(
                 entries.level,
@@ -89,7 +89,7 @@ impl Merger<'_> {
             )?;
             merged.extend(ours.map(|ours| with_conditions(ours, conditions)));
         }
-        for ours in wanted.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
+        for ours in unplaced.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
             let conditions = self.conditions(entries.level, &[], list(ours, "conditions"))?;
             merged.push(with_conditions(ours, conditions));
         }

@@ -115,7 +115,7 @@ impl WorkQueue {
 
     fn handle(&mut self, message: Message) {
         match message {
-            Message::Observed(seen) => seen.into_iter().for_each(|seen| self.see(seen)),
+            Message::Observed(seen) => seen.into_iter().for_each(|seen| self.observe(seen)),
             Message::Desired(desired) => {
                 for (key, status) in desired {
                     self.objects.entry(key.clone()).or_default().desired =
@@ -126,7 +126,7 @@ impl WorkQueue {
         }
     }
 
-    fn see(&mut self, Observation { key, held: observed }: Observation) {
+    fn observe(&mut self, Observation { key, held: observed }: Observation) {
         let entry = self.objects.entry(key.clone()).or_default();
         match observed {
             Some(observed) => entry.observe(observed),

@@ -234,9 +234,9 @@ async fn not_found_is_retried_until_the_watch_reports_the_deletion() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
     fixture.settled().await;
-    let asked = cluster.requests().len();
+    let requests_before = cluster.requests().len();
     tokio::time::sleep(Duration::from_secs(300)).await;
-    assert_eq!(cluster.requests().len(), asked);
+    assert_eq!(cluster.requests().len(), requests_before);
 }
 
 /// An older CRD prunes one of our fields. It is sent once and then ignored, for other objects too.

@@ -17,7 +17,7 @@ async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
     let mut watcher = Watcher::synced(&fake).await;
     let (bad, good) = (key(Kind::Gateway, "bad"), key(Kind::Gateway, "good"));
     assert!(watcher.is_rejected(&bad) && !watcher.has(&bad));
-    let refusal = watcher.store.refused(&bad).unwrap();
+    let refusal = watcher.store.admission_error(&bad).unwrap();
     assert!(refusal.diagnostics.iter().any(|found| found.path.to_string() == "spec.listeners"));
     assert_eq!(refusal.written["spec"], malformed["spec"]);
     assert!(watcher.held.contains_key(&bad), "its status is still ours to write");

@@ -2,7 +2,7 @@
 
 use super::{Location, ParseError};
 use crate::limits::{ALIAS_BYTES, ALIAS_NODES, FILE_BYTES_PER_ALIAS_NODE};
-use portcullis_api::diagnostic::grouped;
+use portcullis_api::diagnostic::with_separators;
 
 /// The size of a subtree, with aliases expanded. Keys count as nodes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,9 +47,9 @@ impl Budget {
             return Ok(());
         }
         let limit = if self.spent.nodes > self.limit.nodes {
-            format!("{} nodes", grouped(self.limit.nodes))
+            format!("{} nodes", with_separators(self.limit.nodes))
         } else {
-            format!("{} bytes", grouped(self.limit.bytes))
+            format!("{} bytes", with_separators(self.limit.bytes))
         };
         let parse_error =
             ParseError::new(location, format!("aliases and merge keys add more than {limit} to this file"));

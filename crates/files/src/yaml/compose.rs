@@ -6,7 +6,7 @@ use super::{Content, Document, InvalidDocument, Location, Node, ParseError, mapp
 use crate::limits::{EMPTY_MAPPING_NODES, MAX_DEPTH, MAX_DOCUMENT_NODES, MAX_OBJECT_NODES};
 use crate::rules::TOO_LARGE;
 use granit_parser::{Event, Marker, Options, Parser, ScalarStyle, ScanError, Span, StrInput};
-use portcullis_api::diagnostic::grouped;
+use portcullis_api::diagnostic::with_separators;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
@@ -253,7 +253,7 @@ impl<'b> Composer<'b> {
             return Err(FatalError(ParseError::object_too_large(open.location)));
         }
         if open.size.nodes > MAX_DOCUMENT_NODES {
-            let message = format!("a document with more than {} nodes", grouped(MAX_DOCUMENT_NODES));
+            let message = format!("a document with more than {} nodes", with_separators(MAX_DOCUMENT_NODES));
             return Err(FatalError(ParseError::of(&TOO_LARGE, open.location, message)));
         }
         match &mut open.items {

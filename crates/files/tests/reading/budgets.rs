@@ -31,7 +31,7 @@ fn rejection(text: &str) -> String {
 }
 
 fn past_alias_nodes(text: &str) -> String {
-    let limit = portcullis_api::diagnostic::grouped(400_000 + text.len() / 4);
+    let limit = portcullis_api::diagnostic::with_separators(400_000 + text.len() / 4);
     format!("PC0104 aliases and merge keys add more than {limit} nodes to this file")
 }
 

@@ -35,11 +35,11 @@ impl fmt::Display for Version {
 pub async fn version(program: &Path) -> Result<Version, HostError> {
     let result =
         Command::new(program).arg("--version").stdin(Stdio::null()).kill_on_drop(true).output().await;
-    let answer = result.map_err(|cause| HostError::Run { program: program.to_owned(), cause })?;
-    let answer = String::from_utf8_lossy(&answer.stdout);
-    let Some(found) = parse(&answer) else {
-        let answer = answer.trim().chars().take(200).collect();
-        return Err(HostError::NoEnvoy { program: program.to_owned(), answer });
+    let output = result.map_err(|cause| HostError::Run { program: program.to_owned(), cause })?;
+    let output = String::from_utf8_lossy(&output.stdout);
+    let Some(found) = parse(&output) else {
+        let output = output.trim().chars().take(200).collect();
+        return Err(HostError::NoEnvoy { program: program.to_owned(), answer: output });
     };
     match found < MIN_VERSION {
         true => Err(HostError::TooOld { program: program.to_owned(), found }),
@@ -48,8 +48,8 @@ pub async fn version(program: &Path) -> Result<Version, HostError> {
 }
 
 /// Parses `…/envoy  version: COMMIT/1.40.0/Clean/RELEASE/BoringSSL`. A development build has `1.40.0-dev`.
-fn parse(answer: &str) -> Option<Version> {
-    let (_, version) = answer.split_once(" version: ")?;
+fn parse(output: &str) -> Option<Version> {
+    let (_, version) = output.split_once(" version: ")?;
     let [_commit, number, _state, _kind, _tls] =
         version.trim().split('/').collect::<Vec<_>>().try_into().ok()?;
     let number = number.split('-').next()?;
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn parses_release_and_development_versions_and_rejects_other_programs() {
-        let read = |answer| parse(answer).map(|version| version.to_string());
+        let read = |output| parse(output).map(|version| version.to_string());
         let release = "\n/usr/bin/envoy  version: 9e5580933739775e/1.40.0/Clean/RELEASE/BoringSSL\n\n";
         assert_eq!(read(release).as_deref(), Some("1.40.0"));
         let development = "envoy  version: 9e5580933739775e/1.41.2-dev/Modified/DEBUG/BoringSSL\n";

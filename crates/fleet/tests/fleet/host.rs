@@ -68,9 +68,9 @@ fn echo(port: u16) -> Snapshot {
 
 async fn round_trip(stream: &mut TcpStream) -> std::io::Result<[u8; 2]> {
     stream.write_all(b"hi").await?;
-    let mut answer = [0; 2];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer)
+    let mut reply = [0; 2];
+    stream.read_exact(&mut reply).await?;
+    Ok(reply)
 }
 
 /// Envoy itself accepts the bootstrap, whatever the options.
