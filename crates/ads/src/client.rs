@@ -1,8 +1,8 @@
-//! The other end of discovery: a proxy that takes its resources from a controller, over one stream, incrementally.
+//! The delta ADS client with which a native proxy receives its resources from a controller.
 //!
-//! [`Client::run`] connects, says what is held, and gives each response to a [`Taker`], whose refusals go back. When the
-//! stream ends it connects anew, for as long as it takes: what was taken is kept meanwhile. [`Held`] is what was taken, for
-//! the next stream and for a file.
+//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to a [`Taker`],
+//! whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration meanwhile. [`Held`]
+//! stores the accepted resources for the next stream and for the cache file.
 
 mod connection;
 mod held;
@@ -25,25 +25,25 @@ use crate::server::Node;
 use pauses::Pauses;
 use stream::Ended;
 
-/// What comes in one response.
+/// The content of one response.
 #[derive(Debug)]
 pub struct Update {
-    /// The type of all of it.
+    /// The type of all its resources.
     pub kind: ResourceType,
-    /// What is new or different.
+    /// New and changed resources.
     pub changed: Vec<Received>,
-    /// The names of what is no more.
+    /// The names of removed resources.
     pub removed: Vec<String>,
-    /// How long the response was.
+    /// The size of the response in bytes.
     pub bytes: usize,
 }
 
-/// Who takes what comes.
+/// Applies the updates that a [`Client`] receives.
 pub trait Taker {
-    /// The versions that it has, asked whenever a stream begins.
+    /// The versions that the proxy has. Called whenever a stream opens.
     fn held(&mut self) -> Versions;
 
-    /// Takes an update; gives what of it is refused, and why. The next one comes only after that.
+    /// Applies an update and returns the rejected resources. The next update waits for it.
     fn take(&mut self, update: Update) -> impl Future<Output = Vec<Refused>>;
 
     /// The filter kinds that the proxy enforces, announced whenever a stream opens. It is sent no others.
@@ -52,21 +52,21 @@ pub trait Taker {
     }
 }
 
-/// Where a proxy takes its resources from, and as whom.
+/// The controller address and identity of a proxy.
 pub struct Client {
-    /// What it says of itself.
+    /// How the proxy identifies itself.
     pub node: Node,
-    /// The controllers' name, or an address.
+    /// The controllers' DNS name or IP address.
     pub host: String,
     /// Their port.
     pub port: u16,
-    /// What is shown to a controller, and which one is trusted; nothing while that is not known. A new one holds for new
+    /// The client certificate and trusted CAs, or `None` until they are loaded. A change applies to new
     /// connections.
     pub tls: watch::Receiver<Option<Arc<ClientConfig>>>,
 }
 
 impl Client {
-    /// Has `taker` take what controllers give, for good.
+    /// Passes updates from the controllers to `taker`. Never returns.
     pub async fn run(&self, taker: &mut impl Taker) -> Infallible {
         let mut pauses = Pauses::default();
         let mut known = None;
@@ -84,7 +84,7 @@ impl Client {
         }
     }
 
-    /// A fault that goes on is told once.
+    /// Logs why a stream ended, unless the reason is the same as last time.
     fn log(&self, ended: &Ended, begun: bool, known: &mut Option<String>) {
         let said = ended.to_string();
         if known.as_ref() == Some(&said) {

@@ -1,5 +1,4 @@
-//! Resources as people and Envoy's own configuration files write them: the JSON form of protobuf, with field names as in
-//! Envoy's documentation.
+//! Envoy resources as protobuf JSON, with the field names of Envoy's documentation.
 
 use std::sync::OnceLock;
 
@@ -8,42 +7,42 @@ use serde_json::Value;
 
 use crate::resource::Resource;
 
-/// What is known of Envoy's messages: `cargo xtask descriptors` writes it.
+/// The descriptors of Envoy's messages, written by `cargo xtask descriptors`.
 static DESCRIPTORS: &[u8] = include_bytes!("envoy.binpb");
 
-/// What stands in the place of a key.
+/// The placeholder for a private key.
 pub const REDACTED: &str = "[redacted]";
 
-/// Why a resource cannot be shown.
+/// Why a message cannot be converted to or from JSON.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
     /// The descriptors do not parse, or lack a type that the resource holds.
     #[error("the descriptors lack {0}: run `cargo xtask descriptors`")]
     Unknown(String),
-    /// The content is not of its type.
+    /// The content does not match its type.
     #[error("{name} does not decode as {kind}: {cause}")]
     Malformed {
         /// The resource or message.
         name: String,
-        /// What it should be.
+        /// The expected type.
         kind: String,
-        /// Why it is not.
+        /// The decoding error.
         cause: String,
     },
 }
 
 impl Resource {
-    /// The resource as JSON, for people: without keys.
+    /// The resource as JSON for display, with private keys redacted.
     ///
     /// # Errors
-    /// When a type is unknown, which a test rules out for all that this crate makes.
+    /// When the descriptors lack a type. Tests rule that out for generated resources.
     pub fn json(&self) -> Result<Value, JsonError> {
         let mut json = self.json_with_keys()?;
         redact(&mut json);
         Ok(json)
     }
 
-    /// The resource as JSON, whole: for an Envoy, and for nobody to see.
+    /// The resource as JSON including private keys. Only for passing to Envoy, never for display.
     ///
     /// # Errors
     /// As [`Resource::json`].
@@ -64,10 +63,10 @@ impl Resource {
     }
 }
 
-/// Checks a message that somebody wrote as JSON: its fields have to exist and hold what they may.
+/// Checks that a message written as JSON has only known fields with valid values.
 ///
 /// # Errors
-/// When it is not of the type, with what is wrong.
+/// When it does not match the type.
 pub fn check_json(kind: &str, written: &Value) -> Result<(), JsonError> {
     DynamicMessage::deserialize(descriptor(kind)?, written).map(drop).map_err(|error| JsonError::Malformed {
         name: "the message".to_owned(),
@@ -76,7 +75,7 @@ pub fn check_json(kind: &str, written: &Value) -> Result<(), JsonError> {
     })
 }
 
-/// What is known of a message.
+/// The descriptor of a message type, by its full name.
 ///
 /// # Errors
 /// When the descriptors lack the message.
@@ -90,7 +89,7 @@ fn pool() -> Result<&'static DescriptorPool, JsonError> {
     pool.as_ref().ok_or_else(|| JsonError::Unknown("what was written".to_owned()))
 }
 
-/// Puts a placeholder in the place of every private key.
+/// Replaces every private key with a placeholder.
 fn redact(json: &mut Value) {
     match json {
         Value::Object(fields) => {

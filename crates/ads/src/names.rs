@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use portcullis_model::{BindAddress, EndpointsKey, ListenerId, Origin, Transport};
 
-/// A bound address.
+/// The name of the resource for a bound address.
 #[must_use]
 pub fn listener(address: &BindAddress) -> Arc<str> {
     format!("{}/{}", SocketAddr::new(address.ip, address.port), address.transport).into()
 }
 
-/// The bound address that a listener's name is of.
+/// The inverse of [`listener`].
 #[must_use]
 pub fn address_of(name: &str) -> Option<BindAddress> {
     let (address, transport) = name.rsplit_once('/')?;
@@ -20,19 +20,19 @@ pub fn address_of(name: &str) -> Option<BindAddress> {
     Some(BindAddress { ip: address.ip(), port: address.port(), transport })
 }
 
-/// A listener, whoever owns it.
+/// A listener's name, including its Gateway if it belongs to a ListenerSet.
 #[must_use]
 pub fn full(id: &ListenerId) -> String {
     if id.gateway == id.owner { id.to_string() } else { format!("{}/{id}", id.gateway) }
 }
 
-/// The instances of a backend.
+/// The name of a backend's endpoints.
 #[must_use]
 pub fn endpoints(key: &EndpointsKey) -> Arc<str> {
     key.to_string().into()
 }
 
-/// A certificate.
+/// The name of a certificate's secret.
 #[must_use]
 pub fn certificate(origin: &Origin) -> Arc<str> {
     format!("certificate:{origin}").into()
@@ -42,9 +42,8 @@ pub fn certificate(origin: &Origin) -> Arc<str> {
 mod tests {
     use super::*;
 
-    /// What Envoy says of a listener finds the address again.
     #[test]
-    fn an_address_is_read_from_the_name_of_its_listener() {
+    fn a_listener_name_parses_back_to_its_address() {
         for (text, transport) in [("10.0.0.1:80", Transport::Tcp), ("[::1]:53", Transport::Udp)] {
             let address: SocketAddr = text.parse().unwrap();
             let address = BindAddress { ip: address.ip(), port: address.port(), transport };

@@ -4,19 +4,19 @@ use std::fmt;
 
 use crate::resource::Resource;
 
-/// A resource as it came.
+/// A resource as it was received.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Received {
     /// Its name.
     pub name: String,
     /// Its version.
     pub version: String,
-    /// Its content. That of a secret holds a key.
+    /// Its encoded content. That of a secret contains a private key.
     pub body: Vec<u8>,
 }
 
 impl From<&Resource> for Received {
-    /// A resource as it would come.
+    /// The resource as a proxy would receive it.
     fn from(resource: &Resource) -> Received {
         let (name, version) = (resource.name.to_string(), resource.version.to_string());
         Received { name, version, body: resource.body.value.clone() }
@@ -30,20 +30,20 @@ impl fmt::Debug for Received {
     }
 }
 
-/// A resource that cannot be used.
+/// A resource that the proxy rejects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// Its name.
     pub name: String,
-    /// Why, in one line without key material.
+    /// The reason, in one line without key material.
     pub why: String,
 }
 
-/// What begins the words that refuse a part of a response.
+/// The prefix of a NACK message that rejects only some resources of a response.
 pub(crate) const REFUSED: &str = "Error in resource(s) ";
 
-/// The words that refuse these resources of a response, in a form that the server finds their names in. The rest of the
-/// response counts as accepted.
+/// The NACK message for these resources, from which the server parses their names. The rest of the response counts
+/// as accepted.
 #[must_use]
 pub fn refusal(refused: &[Refused]) -> String {
     let line = |refused: &Refused| format!("{}: {}", refused.name, refused.why.replace(['\n', '\r'], " "));

@@ -84,21 +84,21 @@ impl fmt::Debug for DroppedRulesReport {
     }
 }
 
-/// What serves in the place of a rejected resource.
+/// What is served instead of a rejected resource.
 #[derive(Clone, Debug)]
 pub enum Fallback {
-    /// The last version that was taken, if there is one.
+    /// The last accepted version, if there is one.
     LastGood,
-    /// The same listener without some access logs, and what Envoy said of these.
+    /// The same listener without some access logs, and Envoy's error messages for them.
     WithoutLogs(Arc<Resource>, Arc<str>),
-    /// The last version that was taken, in which what the rejected one protects is closed.
+    /// The last accepted version, changed to refuse the traffic that the rejected one protects.
     Closed(Arc<Resource>),
-    /// Nothing.
+    /// Nothing: the resource is removed.
     Removed,
 }
 
 impl Fallback {
-    /// What was made to be sent.
+    /// The replacement resource, if one was built.
     pub(crate) fn resource(&self) -> Option<&Arc<Resource>> {
         match self {
             Fallback::WithoutLogs(resource, _) | Fallback::Closed(resource) => Some(resource),

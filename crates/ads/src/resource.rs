@@ -1,4 +1,4 @@
-//! Resources as they go over the wire, and the whole of them at one moment.
+//! Encoded resources, and snapshots of them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,50 +11,49 @@ use sha2::{Digest, Sha256};
 
 use crate::recovery::{ListenerRecovery, RouteTableRecovery};
 
-/// Bytes of a digest that make a version: no two versions of one resource are alike by chance.
+/// Digest bytes in a version: enough to rule out accidental collisions.
 const VERSION_BYTES: usize = 12;
 
-/// Who subscribes to resources.
+/// The kind of proxy on a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Engine {
     /// An Envoy.
     Envoy,
-    /// A proxy of ours.
+    /// A native proxy.
     Native,
 }
 
-/// The types of resources that proxies subscribe to: Envoy's, and those of our own proxies.
+/// The resource types of Envoy and of native proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
-    /// `Secret`: certificates with their keys, and authorities.
+    /// `Secret`: certificates with their keys, and CAs.
     Secret,
-    /// `Cluster`: how a backend is spoken to.
+    /// `Cluster`: how to connect to a backend.
     Cluster,
-    /// `ClusterLoadAssignment`: where a backend's instances are.
+    /// `ClusterLoadAssignment`: a backend's endpoints.
     Endpoints,
-    /// `Listener`: what is bound, and what is spoken there.
+    /// `Listener`: a bound address and its filter chains.
     Listener,
-    /// `RouteConfiguration`: which requests go where.
+    /// `RouteConfiguration`: a route table.
     Routes,
-    /// A certificate with its key, or the authorities of one object.
+    /// A certificate with its key, or one object's CA bundle.
     NativeSecret,
-    /// How a backend is spoken to.
+    /// How to connect to a backend.
     NativeCluster,
-    /// Where a backend's instances are.
+    /// A backend's endpoints.
     NativeEndpoints,
     /// A rule of a route.
     NativeRule,
-    /// A route without its rules, and which listeners take it.
+    /// A route without its rules, and the listeners that it is attached to.
     NativeRoute,
     /// A listener without its routes.
     NativeListener,
-    /// What is bound, and its listeners.
+    /// A bound address and its listeners.
     NativePort,
 }
 
 impl ResourceType {
-    /// Envoy's, in the order in which additions are sent: what is referred to comes before what refers to it ("make before
-    /// break").
+    /// Envoy's types, in the order in which additions are sent: dependencies first ("make before break").
     pub const ENVOY: [ResourceType; 5] = [
         ResourceType::Secret,
         ResourceType::Cluster,
@@ -63,7 +62,7 @@ impl ResourceType {
         ResourceType::Routes,
     ];
 
-    /// Those of our own proxies, in that order.
+    /// The native proxy's types, in the same order.
     pub const NATIVE: [ResourceType; 7] = [
         ResourceType::NativeSecret,
         ResourceType::NativeCluster,
@@ -74,7 +73,7 @@ impl ResourceType {
         ResourceType::NativePort,
     ];
 
-    /// The type's name in discovery requests.
+    /// The type URL in discovery requests.
     #[must_use]
     pub const fn url(self) -> &'static str {
         match self {
@@ -93,19 +92,19 @@ impl ResourceType {
         }
     }
 
-    /// The type of a name in discovery requests.
+    /// The type with this URL.
     #[must_use]
     pub fn of_url(url: &str) -> Option<ResourceType> {
         let all = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
         all.into_iter().find(|kind| kind.url() == url)
     }
 
-    /// Whose type it is.
+    /// The engine that uses this type.
     pub(crate) fn engine(self) -> Engine {
         if ResourceType::NATIVE.contains(&self) { Engine::Native } else { Engine::Envoy }
     }
 
-    /// Whether it tells where backends are, which is sent without waiting for anything.
+    /// Whether it holds endpoints, which are sent without waiting for anything.
     pub(crate) fn is_endpoints(self) -> bool {
         matches!(self, ResourceType::Endpoints | ResourceType::NativeEndpoints)
     }
@@ -116,11 +115,11 @@ impl ResourceType {
 pub struct Resource {
     /// Its name, unique within its type.
     pub name: Arc<str>,
-    /// Follows from the content alone: equal content has an equal version in every process.
+    /// A digest of the content, so equal content has the same version in every process.
     pub version: Arc<str>,
     /// The content. That of a Secret holds key material.
     pub body: Any,
-    /// The objects that it was made from, for whoever has to be told that it was refused.
+    /// The objects that it was generated from, on which a rejection is reported.
     pub origins: Vec<Origin>,
     /// How to rebuild it without some rules, if it is a route table.
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
@@ -134,14 +133,15 @@ pub struct Resource {
 pub type Downgrade = Arc<dyn Fn(FilterKinds) -> Option<Arc<Resource>> + Send + Sync>;
 
 impl PartialEq for Resource {
-    /// By content: what it was made from says no more.
+    /// Ignores the recovery data, which follows from the content.
     fn eq(&self, other: &Resource) -> bool {
         (&self.name, &self.body, &self.origins) == (&other.name, &other.body, &other.origins)
     }
 }
 
 impl Resource {
-    /// Encodes a resource. `message` encodes alike whenever it is equal: it has no maps with more than one entry.
+    /// Encodes a resource. Equal messages must encode to equal bytes, so `message` must have no hash map with more
+    /// than one entry.
     #[must_use]
     pub fn new<M: Message + Name>(name: Arc<str>, message: &M, origins: Vec<Origin>) -> Resource {
         Resource::with_body(name, Any { type_url: M::type_url(), value: message.encode_to_vec() }, origins)
@@ -216,7 +216,7 @@ impl fmt::Debug for Resource {
 /// The resources of one type, by name.
 pub type ResourceMap = BTreeMap<Arc<str>, Arc<Resource>>;
 
-/// Everything that a proxy is to have. Equal resources of successive snapshots are the same allocation.
+/// The complete configuration of a proxy. Successive snapshots share the allocations of unchanged resources.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
     resources: BTreeMap<ResourceType, Arc<ResourceMap>>,
@@ -245,8 +245,8 @@ impl Snapshot {
         self.resources.insert(kind, resources);
     }
 
-    /// Replaces the resources of a type by these. What is equal to what was there stays that allocation, and so does the whole
-    /// if all of it is.
+    /// Replaces the resources of a type, reusing the allocation of each unchanged resource, and of the map if none
+    /// changed.
     pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
         let before = self.resources.get(&kind);
         let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
@@ -264,7 +264,7 @@ impl Snapshot {
         }
     }
 
-    /// Whether it is for proxies of another engine alone: to these it says nothing.
+    /// Whether it has only the types of another engine.
     pub(crate) fn is_foreign_to(&self, engine: Engine) -> bool {
         !self.resources.is_empty() && self.resources.keys().all(|kind| kind.engine() != engine)
     }

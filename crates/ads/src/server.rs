@@ -1,8 +1,8 @@
-//! The server that Envoys take their resources from: aggregated discovery, incremental ("delta ADS").
+//! The delta ADS server.
 //!
-//! [`Server::publish`] puts a snapshot in the place of the one before; each stream brings its Envoy from what it has to what
-//! it should have by its [`session`], in the order that breaks nothing. What an Envoy refuses is found ([`refusal`],
-//! [`suspects`], and in route tables [`crate::recovery`]), left out and told as an [`Event`].
+//! [`Server::publish`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
+//! traffic. A rejected resource is identified ([`refusal`], [`suspects`], and for single rules
+//! [`crate::recovery`]), quarantined, and reported as an [`Event`].
 
 mod edition;
 mod event;
@@ -43,27 +43,27 @@ use memory::Memory;
 use published::Published;
 use service::Service;
 
-/// What all streams share.
+/// State shared by all streams.
 pub(crate) struct Shared {
     published: watch::Sender<Published>,
     events: UnboundedSender<Event>,
     memory: Memory,
 }
 
-/// The server. Its clones are the same server.
+/// A handle to the server. Clones refer to the same server.
 #[derive(Clone)]
 pub struct Server {
     shared: Arc<Shared>,
 }
 
-/// Why a server ended.
+/// Why the server stopped.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot serve Envoys: {0}")]
 pub struct ServeError(#[from] tonic::transport::Error);
 
 impl Server {
-    /// A server that has nothing to give yet, so that Envoys wait; and what it has to tell. Each event is a few words, and
-    /// there is at most one for each response that an Envoy answers.
+    /// Creates a server and the receiver of its events. Proxies wait until something is published. Events are
+    /// small, and there is at most one per ACK or NACK.
     #[must_use]
     pub fn new() -> (Server, UnboundedReceiver<Event>) {
         let (events, receiver) = mpsc::unbounded_channel();
@@ -71,8 +71,8 @@ impl Server {
         (Server { shared: Arc::new(Shared { published, events, memory: Memory::default() }) }, receiver)
     }
 
-    /// Publishes a snapshot in the place of the one that this audience had; returns the number that
-    /// [`Event::Settled`] names. An equal snapshot makes no Envoy do anything.
+    /// Replaces the snapshot of an audience, and returns the generation that [`Event::Settled`] will report. An
+    /// unchanged snapshot sends nothing.
     pub fn publish(&self, audience: Audience, snapshot: Arc<Snapshot>) -> Generation {
         let mut generation = 0;
         self.shared.published.send_modify(|published| {
@@ -82,17 +82,17 @@ impl Server {
         generation
     }
 
-    /// Forgets what was published for an audience. Envoys keep what they have until something is published for them.
+    /// Removes the snapshot of an audience. Its proxies keep their configuration until another is published.
     pub fn withdraw(&self, audience: &Audience) {
         self.shared.published.send_modify(|published| published.remove(audience));
     }
 
-    /// Ends all streams and everything that serves. Envoys go on with what they have.
+    /// Closes all streams and sockets. Proxies keep their configuration.
     pub fn close(&self) {
         self.shared.published.send_modify(|published| published.closed = true);
     }
 
-    /// Serves whoever can open this socket, until the server is closed.
+    /// Serves every process that can open this socket, until the server is closed.
     ///
     /// # Errors
     /// When connections can no longer be accepted.
@@ -101,8 +101,8 @@ impl Server {
         self.serve(UnixListenerStream::new(listener), authoriser).await
     }
 
-    /// Serves whoever connects to this socket and shows a certificate that `tls` asks for and trusts, until the server is
-    /// closed. A new `tls` holds for new connections. `authoriser` says for which nodes a certificate speaks.
+    /// Serves clients that `tls` authenticates, until the server is closed. A change of `tls` applies to new
+    /// connections. `authoriser` decides which nodes a certificate may act as.
     ///
     /// # Errors
     /// When connections can no longer be accepted.
@@ -139,7 +139,7 @@ impl Server {
         AggregatedDiscoveryServiceServer::new(service).max_decoding_message_size(limits::REQUEST)
     }
 
-    /// Ready when the server has been closed.
+    /// Completes when the server is closed.
     fn closed(&self) -> impl Future<Output = ()> + use<> {
         let mut published = self.shared.published.subscribe();
         async move {

@@ -1,4 +1,4 @@
-//! From resources to a model, on the proxy's side.
+//! Builds a model from resources, on the proxy's side.
 
 mod build;
 mod held;
@@ -17,21 +17,22 @@ use held::{Held, Lacking};
 use routes::Attached;
 use upstreams::Asked;
 
-/// Puts together what comes, in whatever order and however much at once.
+/// Builds a model from resources that arrive in any order and any batches.
 ///
-/// What cannot be understood is refused alone, and the version before it serves on. Where there is none, it harms itself: a
-/// rule, a route or a listener is not there, a certificate is not shown, who is to be admitted by authorities is not, and
-/// what leads to a cluster fails.
+/// A resource that cannot be decoded is rejected alone, and its previous version stays in use. Without a previous
+/// version, only its own traffic is affected: a rule, route, listener or certificate is absent, clients of a CA
+/// bundle are refused, and requests to a cluster fail. A rule or listener with an unknown filter never keeps its
+/// previous version: it responds 500.
 #[derive(Default)]
 pub struct Assembly {
     held: Held,
-    /// Whether something came for which the model has to be made anew.
+    /// Whether the model has to be rebuilt.
     changed: bool,
     complete: Option<Complete>,
     lacking: Option<Lacking>,
 }
 
-/// The last model that lacked nothing, and what it was made of.
+/// The last complete model, and its parts.
 #[derive(Default)]
 struct Complete {
     model: Arc<Model>,
@@ -41,9 +42,10 @@ struct Complete {
 }
 
 impl Complete {
-    /// Follows a change of these resources, where that takes no walk through all routes; says whether it did.
+    /// Applies a change of these resources without visiting all routes, if possible. Returns whether it did.
     ///
-    /// Most responses are such: endpoints move, and backends come before a rule leads to them and go after none does.
+    /// That covers most responses: endpoint updates, and clusters that are added before a rule uses them or removed
+    /// after.
     fn follow(&mut self, kind: ResourceType, names: &[String], held: &Held) -> bool {
         let mut names = names.iter().map(String::as_str);
         match kind {
@@ -64,14 +66,13 @@ impl Complete {
 }
 
 impl Assembly {
-    /// Begins with nothing.
+    /// An assembly without resources.
     #[must_use]
     pub fn new() -> Assembly {
         Assembly::default()
     }
 
-    /// Takes one response, which is of one type; returns what of it cannot be used. Types of other engines have nothing that
-    /// can.
+    /// Applies one response and returns the rejected resources. All resources of Envoy's types are rejected.
     pub fn apply(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
         let is_current = !self.changed && self.lacking.is_none() && !self.held.is_partly_outdated();
         let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
@@ -81,10 +82,10 @@ impl Assembly {
         refused
     }
 
-    /// The model that the resources make. None before all types have come and every reference leads somewhere; while a later
-    /// change is half there, the last such model stays, but for its endpoints, which wait for nothing.
+    /// The current model. `None` until every type has arrived and every reference resolves. While a later change is
+    /// incomplete, the last complete model is returned, with up-to-date endpoints.
     ///
-    /// What did not change is the same allocation as in the model before.
+    /// Unchanged parts share their allocations with the previous model.
     pub fn model(&mut self) -> Option<Arc<Model>> {
         if std::mem::take(&mut self.changed) {
             match Builder::new(&self.held, self.complete.as_ref()).build() {
@@ -103,7 +104,7 @@ impl Assembly {
         self.complete.as_ref().map(|complete| Arc::clone(&complete.model))
     }
 
-    /// What kept the last model that was asked for from being newer, in words.
+    /// Describes the missing resource that kept the last [`Assembly::model`] call from returning a newer model.
     #[must_use]
     pub fn awaits(&self) -> Option<String> {
         self.lacking.as_ref().map(ToString::to_string)

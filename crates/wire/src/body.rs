@@ -1,5 +1,5 @@
-//! What stands in the body of each type of resource. Rules and endpoints are what the model has; here is what differs from it,
-//! since it refers to other resources by their names.
+//! The body of each resource type. Rules and endpoints are serialized as in the model. The types here differ from
+//! the model's because they refer to other resources by name.
 
 mod cluster;
 mod listener;
@@ -18,7 +18,7 @@ pub(crate) use secret::{Secret, SecretBody};
 /// The name of another resource.
 pub(crate) type Reference = Arc<str>;
 
-/// What is bound; the address is the resource's name.
+/// A bound address, which is the resource's name.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PortBody {

@@ -1,4 +1,4 @@
-//! Bodies as bytes.
+//! CBOR encoding and decoding of bodies.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ thread_local! {
     pub(crate) static ENCODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
-/// A resource with this body. Equal bodies are equal bytes: nothing that is written here is without an order.
+/// Encodes a resource. Equal bodies give equal bytes, because no body has an unordered collection.
 pub(crate) fn resource<B: Serialize>(
     kind: ResourceType,
     name: Arc<str>,
@@ -23,7 +23,8 @@ pub(crate) fn resource<B: Serialize>(
 ) -> Arc<Resource> {
     let mut value = Vec::new();
     if let Err(error) = ciborium::into_writer(body, &mut value) {
-        // No body is of this kind. Every proxy refuses one without content, which tells the object that it came from.
+        // No body type can fail to encode. Proxies would reject the empty body, which is reported on the source
+        // object.
         tracing::error!(%name, %error, "a resource cannot be encoded");
         value.clear();
     }
@@ -50,7 +51,7 @@ where
     })))
 }
 
-/// What a body holds, or why it is none of this kind. No text here holds a part of the body.
+/// Decodes a body. The error messages written here do not quote it.
 pub(crate) fn read<B: DeserializeOwned>(body: &[u8]) -> Result<B, String> {
     let mut rest = body;
     let read = ciborium::from_reader(&mut rest).map_err(|error| match error {
@@ -62,7 +63,7 @@ pub(crate) fn read<B: DeserializeOwned>(body: &[u8]) -> Result<B, String> {
     if rest.is_empty() { Ok(read) } else { Err("something follows the content".to_owned()) }
 }
 
-/// A string of bytes, which is shorter than a list of numbers. It may be a key and is not shown.
+/// A CBOR byte string, which is shorter than an array of numbers. It may be a key, so it has no `Debug`.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 

@@ -1,14 +1,14 @@
-//! The model as resources of our own, and back: what a proxy of ours takes from a controller.
+//! The format in which a controller sends the model to remote native proxies.
 //!
-//! A resource is small, so that a change is: one rule, one listener without its routes, one backend's endpoints. Children name
-//! their parents and not the reverse, but for the listeners of a port, whose order counts: a rule added to a route, or a
-//! route added to a listener with thousands, sends itself alone.
+//! Resources are small, so that updates are: one rule, one listener without its routes, one backend's endpoints.
+//! Children name their parents, except that a port lists its listeners, whose order matters. So adding a route to a
+//! listener with thousands of routes sends only that route.
 //!
-//! Bodies are CBOR (RFC 8949) of what the model is written as, by field names, so that a controller and a proxy may differ
-//! by a release: a field that is not known is left out of account, and a value of an enumeration that is not known makes that
-//! resource refused, alone. Key material is in the bodies of `NativeSecret` resources and nowhere else.
+//! Bodies are CBOR (RFC 8949) with field names, so that a controller and a proxy may be one release apart. Unknown
+//! fields are ignored. An unknown enum value rejects only its resource, except that a rule or listener with an
+//! unknown filter responds 500. Only `NativeSecret` resources contain key material.
 //!
-//! [`NativeTranslator`] writes, [`Assembly`] reads.
+//! [`NativeTranslator`] encodes a model, and [`Assembly`] decodes it.
 #![forbid(unsafe_code)]
 
 mod assembly;

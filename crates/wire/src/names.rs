@@ -5,7 +5,7 @@ use std::sync::Arc;
 pub(crate) use portcullis_ads::names::{address_of, certificate, endpoints, full, listener};
 use portcullis_model::Origin;
 
-/// The authorities of an object.
+/// The name of an object's CA bundle.
 pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
@@ -15,12 +15,12 @@ pub(crate) fn route(origin: &Origin, form: usize) -> Arc<str> {
     if form == 0 { origin.to_string().into() } else { format!("{origin}?form={form}").into() }
 }
 
-/// A rule of a route, by its place there.
+/// A rule, by its index in the route.
 pub(crate) fn rule(route: &str, index: usize) -> Arc<str> {
     format!("{route}#{index}").into()
 }
 
-/// The route that a rule's name is of, and its place there.
+/// The inverse of [`rule`]: the route's name and the rule's index.
 pub(crate) fn route_of(rule: &str) -> Option<(&str, usize)> {
     let (route, index) = rule.rsplit_once('#')?;
     Some((route, index.parse().ok()?))

@@ -1,4 +1,4 @@
-//! One change costs what it touches.
+//! A change encodes and sends only what it touches.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ mod backend_tls;
 use super::NativeTranslator;
 use crate::cbor::ENCODED;
 
-/// Routes of ten rules each.
+/// The number of routes, with ten rules each.
 const ROUTES: usize = 100;
 
 fn origin(kind: &str, number: usize) -> Origin {
@@ -91,7 +91,7 @@ fn model(routes: Vec<Arc<Route>>) -> Model {
     }
 }
 
-/// What encoding a model cost, and how many resources and bytes of bodies it sends.
+/// How many resources an update encodes, and how many resources and body bytes it sends.
 fn cost(translator: &mut NativeTranslator, model: &Model) -> (usize, usize, usize) {
     let before = translator.snapshot.clone();
     ENCODED.with(|count| count.set(0));
@@ -117,7 +117,7 @@ fn a_rule_among_a_thousand_is_encoded_and_sent_alone() {
     let mut translator = NativeTranslator::new();
     let mut routes: Vec<_> = (0..ROUTES).map(route).collect();
     let (encoded, sent, _) = cost(&mut translator, &model(routes.clone()));
-    // The port, the listener, and of each route itself, ten rules, a cluster and its endpoints.
+    // The port, the listener, and for each route: the route, ten rules, a cluster and its endpoints.
     assert_eq!((encoded, sent), (2 + 13 * ROUTES, 2 + 13 * ROUTES));
     assert_eq!(cost(&mut translator, &model(routes.clone())), (0, 0, 0), "an equal model");
 
@@ -130,9 +130,9 @@ fn a_rule_among_a_thousand_is_encoded_and_sent_alone() {
     assert!(bytes < 400, "{bytes} bytes for a rule");
 }
 
-/// A new route sends itself and what only it leads to, however many its listener has.
+/// Along with the resources that only it uses, however many routes its listener has.
 #[test]
-fn a_new_route_sends_itself() {
+fn a_new_route_is_sent_alone() {
     let mut translator = NativeTranslator::new();
     let mut routes: Vec<_> = (0..ROUTES).map(route).collect();
     cost(&mut translator, &model(routes.clone()));
@@ -143,7 +143,7 @@ fn a_new_route_sends_itself() {
 }
 
 #[test]
-fn an_endpoint_sends_its_backends_endpoints() {
+fn an_endpoint_change_sends_only_that_backends_endpoints() {
     let mut translator = NativeTranslator::new();
     let mut model = model((0..ROUTES).map(route).collect());
     cost(&mut translator, &model);
@@ -153,9 +153,9 @@ fn an_endpoint_sends_its_backends_endpoints() {
     assert!(bytes < 200, "{bytes} bytes for one endpoint");
 }
 
-/// What no port leads to is nobody's business: another fleet's backends and their secrets are not sent.
+/// So a fleet never receives another fleet's backends or their secrets.
 #[test]
-fn what_is_not_led_to_is_not_sent() {
+fn unreferenced_clusters_are_not_sent() {
     let mut translator = NativeTranslator::new();
     let snapshot = translator.update(&Arc::new(model(vec![route(3)]))).clone();
     let names: Vec<String> =

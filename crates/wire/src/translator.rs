@@ -1,4 +1,4 @@
-//! From a model to resources, keeping what did not change.
+//! Translates a model into resources, incrementally.
 
 mod made;
 mod served;
@@ -17,16 +17,15 @@ use crate::names;
 use made::Made;
 use served::Served;
 
-/// Translates one model after the other. What a change did not touch is the same allocation in the next snapshot, and is not
-/// encoded again.
+/// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
 ///
-/// What is served is what the model's ports lead to: a model's fleets are for who translates each of them apart.
+/// Only what the model's ports use is included. The caller translates each of a model's fleets separately.
 #[derive(Default)]
 pub struct NativeTranslator {
     model: Arc<Model>,
     pub(super) snapshot: Snapshot,
     served: Served,
-    /// What the bodies of `clusters` were made with.
+    /// The TLS defaults that `clusters` were encoded with.
     tls_defaults: ListenerDefaults,
     clusters: BTreeMap<ClusterKey, Made<Cluster, ClusterBody>>,
     endpoints: BTreeMap<EndpointsKey, Made<Endpoints, Arc<Endpoints>>>,
@@ -34,7 +33,7 @@ pub struct NativeTranslator {
 }
 
 impl NativeTranslator {
-    /// Begins with nothing.
+    /// A translator with an empty cache.
     #[must_use]
     pub fn new() -> NativeTranslator {
         NativeTranslator::default()
@@ -55,7 +54,7 @@ impl NativeTranslator {
         &self.snapshot
     }
 
-    /// Has clusters encoded again if the listeners' TLS defaults have changed.
+    /// Invalidates the TLS clusters if the listeners' TLS defaults have changed.
     fn follow_tls_defaults(&mut self) {
         let mut distinct = ListenerDefaults::new();
         for listener in self.served.listeners() {
@@ -69,7 +68,7 @@ impl NativeTranslator {
         }
     }
 
-    /// The clusters that are led to, and where they are.
+    /// Updates the used clusters and their endpoints.
     fn upstreams(&mut self, model: &Model) {
         let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
         for key in self.served.clusters() {
@@ -95,7 +94,7 @@ impl NativeTranslator {
         (self.clusters, self.endpoints) = (clusters, endpoints);
     }
 
-    /// The certificates that are shown, and the authorities that are trusted.
+    /// Updates the used certificates and CA bundles.
     fn secrets(&mut self) {
         let mut secrets = Secrets(BTreeMap::new());
         self.served.listeners().for_each(|listener| secrets.of_listener(listener));
@@ -112,7 +111,7 @@ impl NativeTranslator {
     }
 }
 
-/// Whether all that the ports are made from is the same allocation.
+/// Whether both models have the same ports, by allocation.
 fn serves_the_same(before: &Model, now: &Model) -> bool {
     before.ports.len() == now.ports.len()
         && before

@@ -1,5 +1,5 @@
-//! Access logs, where Envoy writes them: requests at the connection manager, attempts at the router, connections at the
-//! listener.
+//! Access logs. Envoy logs requests in the connection manager, upstream attempts in the router, and connections in
+//! the listener.
 
 mod service;
 mod shape;
@@ -21,19 +21,19 @@ use crate::names;
 use crate::routes::Upstreams;
 use crate::values::any;
 
-/// What of a log is written where.
+/// Where in Envoy a log is attached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Site {
-    /// At what ends a request, or a connection below HTTP.
+    /// In the connection manager, or the TCP or UDP proxy.
     Requests,
-    /// At what tries endpoints.
+    /// In the router, once per upstream attempt.
     Attempts,
 }
 
-/// What services are told of.
+/// The kind of entries that an access log service receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Telling {
-    /// Requests, or attempts to pass them on.
+    /// Requests or upstream attempts.
     Requests,
     /// Connections and flows.
     Connections,
@@ -58,8 +58,8 @@ impl Site {
     }
 }
 
-/// The logs of listeners that share a connection manager or proxy. One that only some of them have is for their virtual
-/// hosts, and for requests that no virtual host takes.
+/// The logs of listeners that share a connection manager or proxy. A log that only some of them have is limited to
+/// their virtual hosts and to requests that match no virtual host.
 pub(crate) fn of(listeners: &[&Arc<Listener>], site: Site, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
     let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| site.has(log));
     let distinct: BTreeSet<&AccessLog> = logs.collect();
@@ -73,8 +73,8 @@ pub(crate) fn of(listeners: &[&Arc<Listener>], site: Site, upstreams: &Upstreams
     distinct.into_iter().flat_map(written).collect()
 }
 
-/// The logs of a port's connections: in those of everything only what no listener takes, since the rest is written as
-/// requests.
+/// The listener-level logs of a port. A log of everything gets only connections that match no filter chain here,
+/// because the rest are logged as requests.
 pub(crate) fn of_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();
     for listener in &port.listeners {
@@ -93,10 +93,10 @@ pub(crate) fn of_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<Envo
     logs.into_iter().flat_map(written).collect()
 }
 
-/// How services are told.
+/// The context for configuring access log services.
 struct Teller<'m> {
     telling: Telling,
-    /// One that has the log.
+    /// A listener that has the log.
     listener: &'m Listener,
     upstreams: &'m Upstreams<'m>,
 }
@@ -115,7 +115,7 @@ fn written(log: &AccessLog, filter: Option<FilterSpecifier>, teller: &Teller<'_>
     log.files.iter().map(file).chain(services).map(named).collect()
 }
 
-/// What holds where a filter does, and one of the conditions, if there are any.
+/// Combines a filter with conditions, of which any one must hold.
 fn with_conditions(filter: Option<FilterSpecifier>, conditions: &[Arc<str>]) -> Option<FilterSpecifier> {
     let conditions: Vec<_> = conditions.iter().map(|condition| expression(condition)).collect();
     let any_condition = match &*conditions {
@@ -136,7 +136,7 @@ fn filters(specifiers: Vec<FilterSpecifier>) -> Vec<AccessLogFilter> {
     specifiers.into_iter().map(filter).collect()
 }
 
-/// What holds where a CEL expression does.
+/// A filter for a CEL expression.
 pub(crate) fn expression(expression: &str) -> FilterSpecifier {
     let config = ExpressionFilter { expression: expression.to_owned(), ..ExpressionFilter::default() };
     FilterSpecifier::ExtensionFilter(ExtensionFilter {
@@ -145,7 +145,7 @@ pub(crate) fn expression(expression: &str) -> FilterSpecifier {
     })
 }
 
-/// Requests for the virtual hosts of these listeners, or for none.
+/// A CEL expression for requests to the virtual hosts of these listeners, or to no virtual host.
 fn of_hosts(owners: &[&&Arc<Listener>]) -> String {
     let own = owners.iter().map(|listener| {
         let prefix = names::host_prefix(&listener.id);
@@ -154,7 +154,7 @@ fn of_hosts(owners: &[&&Arc<Listener>]) -> String {
     format!("!has(xds.virtual_host_name) || xds.virtual_host_name == ''{}", own.collect::<String>())
 }
 
-/// Connections that no filter chain takes.
+/// A filter for connections that match no filter chain.
 fn nobodys() -> FilterSpecifier {
     FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags: vec!["NR".to_owned()] })
 }

@@ -1,12 +1,12 @@
-//! The backends of a model, for those who hold the ones of the model before.
+//! Looks up the current version of clusters and endpoints from the previous model.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use portcullis_model::{Cluster, Endpoints, EndpointsKey, Model};
 
-/// A model's clusters and endpoints. What did not change is the same allocation, and is known by that: looking each of
-/// thousands up by its name was half of the time that a change takes.
+/// A model's clusters and endpoints. Unchanged ones are recognised by their address, because looking up thousands
+/// by name took half the time of an update.
 pub(crate) struct Backends<'m> {
     pub(crate) model: &'m Model,
     allocations: HashSet<usize>,
@@ -18,12 +18,12 @@ impl<'m> Backends<'m> {
         Backends { model, allocations: allocations.collect() }
     }
 
-    /// What has become of a cluster.
+    /// The current version of a cluster.
     pub(crate) fn cluster<'c>(&'c self, before: &'c Arc<Cluster>) -> Option<&'c Arc<Cluster>> {
         self.kept(before).or_else(|| self.model.clusters.get(&before.key))
     }
 
-    /// The endpoints of a key, which were these.
+    /// The current endpoints for a key, given the previous ones.
     pub(crate) fn endpoints(
         &self,
         key: &EndpointsKey,

@@ -1,5 +1,4 @@
-//! What users may change of the bootstrap that an Envoy is started with, and what not: that which ties it to its
-//! controller.
+//! User changes to Envoy's bootstrap. The parts that connect Envoy to its controller cannot be changed.
 //!
 //! Source: Envoy Gateway's documentation of `ProxyBootstrap`.
 
@@ -14,44 +13,44 @@ use serde_json::Value;
 
 pub use patch::PatchOperation;
 
-/// The message.
+/// The bootstrap's message type.
 const BOOTSTRAP: &str = "envoy.config.bootstrap.v3.Bootstrap";
 
-/// What becomes of a bootstrap.
+/// A change to a bootstrap.
 #[derive(Clone, Debug, PartialEq)]
 pub enum BootstrapChange {
-    /// This takes its place.
+    /// Replaces it.
     Replace(Value),
-    /// This is merged into it as messages of Protocol Buffers are: what is there counts, lists grow.
+    /// Merges into it by protobuf rules: set fields override, and lists are appended.
     Merge(Value),
-    /// These happen to it, one after the other.
+    /// Applies these operations in order.
     Patch(Vec<PatchOperation>),
 }
 
-/// Why a bootstrap cannot be changed like that.
+/// Why a change cannot be applied.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    /// The result is no bootstrap.
+    /// The result is not a valid bootstrap.
     #[error("{0}")]
     Malformed(#[from] JsonError),
-    /// An operation does not fit what is there.
+    /// A patch operation failed.
     #[error("operation {index}: {cause}")]
     Patch {
-        /// Which, from 0.
+        /// The operation's index, from 0.
         index: usize,
-        /// Why.
+        /// The error.
         cause: String,
     },
-    /// A part is not the user's to change.
+    /// The change touches a protected part.
     #[error("{0} is not to be changed")]
     Protected(String),
 }
 
-/// A bootstrap after a change. The result has Envoy's own names of fields.
+/// Applies a change to a bootstrap. The result uses Envoy's snake_case field names.
 ///
 /// # Errors
-/// When the change does not fit, the result is no bootstrap, or a part is not to be changed: what is discovered and from
-/// where, the node, and the admin endpoint.
+/// When the change fails, the result is invalid, or it alters the node, the admin endpoint or the xDS
+/// configuration.
 pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, BootstrapError> {
     let before = read(default)?;
     let after = match change {
@@ -82,7 +81,7 @@ fn written(message: &DynamicMessage) -> Result<Value, JsonError> {
     Ok(json)
 }
 
-/// Messages that are encoded one after the other are one merged message.
+/// Merges two messages by concatenating their encodings.
 fn merged(one: &DynamicMessage, other: &DynamicMessage) -> Result<DynamicMessage, JsonError> {
     let mut bytes = one.encode_to_vec();
     bytes.extend(other.encode_to_vec());

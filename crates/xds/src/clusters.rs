@@ -1,4 +1,4 @@
-//! How backends are spoken to: Clusters.
+//! Envoy Clusters.
 
 pub(crate) mod load_balancing;
 pub(crate) mod shared;
@@ -36,15 +36,15 @@ use crate::{endpoints, tls};
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connections that fail in a row before an endpoint is left out for a while.
+/// Consecutive connection failures before an endpoint is ejected.
 const FAILURES: u32 = 5;
-/// How much of a cluster may be left out at most, in percent.
+/// The maximum percentage of a cluster's endpoints that may be ejected.
 const MOST_EJECTED: u32 = 50;
-/// Connections, requests and retries that a cluster has at a time at most: as many as a port of our own data plane has
-/// connections. Envoy's own bounds, 1,024 and three retries, would fail what a rule promises as soon as there is load.
+/// The circuit breaker limit for connections, requests and retries, equal to the native proxy's connection limit
+/// per port. Envoy's defaults of 1,024 and three retries would break a rule's retry policy under load.
 const AT_A_TIME: u32 = 50_000;
-/// How long a connection of HTTP/1 is kept without a request: shorter than common backends keep it, so that no request is sent
-/// into one that is being closed.
+/// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
+/// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
 
 /// The resource of a cluster. `known` are its endpoints.
@@ -74,7 +74,7 @@ pub(crate) fn resource(
     }
     let protocol = used.cluster.key.protocol;
     if used.variant != ClusterVariant::Plain || used.tls_defaults.is_some() {
-        // To logs and metrics it is the same backend as without.
+        // Logs and metrics report all variants under one name.
         cluster.alt_stat_name =
             names::cluster(&used.cluster, used.client.as_deref(), None, ClusterVariant::Plain).to_string();
     }
@@ -97,11 +97,10 @@ pub(crate) fn resource(
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
 
-/// A backend as the static cluster of a bootstrap, by this name there. Where it is comes by discovery, unless names have to be
-/// resolved.
+/// A backend as a static bootstrap cluster with this name. Its endpoints come from EDS, unless they are DNS names.
 ///
 /// # Errors
-/// When it cannot be shown, which a test rules out.
+/// When it cannot be converted to JSON, which a test rules out.
 pub fn static_cluster(
     name: &str,
     cluster: &Arc<Cluster>,
@@ -119,7 +118,7 @@ pub fn static_cluster(
     resource(&name.into(), &used, named, settings).json_with_keys()
 }
 
-/// What is counted beside what always is.
+/// The optional statistics.
 fn tracked(statistics: Statistics) -> Option<TrackClusterStats> {
     let Statistics { endpoints, sizes, .. } = statistics;
     (endpoints || sizes).then(|| TrackClusterStats {
@@ -136,12 +135,12 @@ pub(crate) fn no_endpoints() -> Arc<Resource> {
     Arc::new(encode(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
 }
 
-/// The type of a cluster that holds its endpoints itself, with names to be resolved or without.
+/// The type of a cluster with inline endpoints, which may be DNS names.
 fn inline(has_names: bool) -> ClusterDiscoveryType {
     if !has_names {
         return ClusterDiscoveryType::Type(DiscoveryType::Static.into());
     }
-    // Envoy would take the addresses of IPv6 alone where a name has both, though most networks of pods have none.
+    // By default Envoy uses only IPv6 if a name has both families, but most pod networks have no IPv6.
     let dns_lookup_family = DnsLookupFamily::V4Preferred.into();
     let dns = DnsCluster { dns_lookup_family, respect_dns_ttl: true, ..DnsCluster::default() };
     ClusterDiscoveryType::ClusterType(CustomClusterType {
@@ -209,7 +208,7 @@ fn explicit(config: ProtocolConfig) -> UpstreamProtocolOptions {
     UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config: Some(config) })
 }
 
-/// What is offered by ALPN. Envoy sets its own where it chooses between the two.
+/// The ALPN protocols to offer. Envoy sets its own when it negotiates the HTTP version.
 fn offered(protocol: UpstreamProtocol) -> Vec<String> {
     match protocol {
         UpstreamProtocol::Http2 => vec!["h2".to_owned()],
@@ -217,7 +216,7 @@ fn offered(protocol: UpstreamProtocol) -> Vec<String> {
     }
 }
 
-/// Ejection by connections that fail, as on the native data plane: what an application answers is its own matter.
+/// Outlier detection counts only connection failures, as in the native proxy, and never response codes.
 fn ejection() -> OutlierDetection {
     let never = || Some(number(0));
     OutlierDetection {

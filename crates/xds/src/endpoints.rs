@@ -1,4 +1,4 @@
-//! Where backends are: ClusterLoadAssignments.
+//! Envoy ClusterLoadAssignments.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use crate::names;
 use crate::values;
 use crate::values::encode;
 
-/// Whether Envoy has to resolve names itself: its endpoint discovery takes addresses alone.
+/// Whether any endpoint is a DNS name. EDS accepts only addresses.
 pub(crate) fn has_names(endpoints: &Endpoints) -> bool {
     endpoints.endpoints.iter().any(|endpoint| matches!(endpoint.address, EndpointAddress::Name { .. }))
 }
 
-/// The endpoints that a proxy at this place uses.
+/// The assignment for a proxy in this locality.
 pub(crate) fn assignment(endpoints: &Endpoints, at: &Locality) -> ClusterLoadAssignment {
     let lb_endpoints = chosen(endpoints, at);
     let together = LocalityLbEndpoints { lb_endpoints, ..LocalityLbEndpoints::default() };
@@ -30,14 +30,14 @@ pub(crate) fn assignment(endpoints: &Endpoints, at: &Locality) -> ClusterLoadAss
     }
 }
 
-/// Those of the endpoints that a proxy at this place uses.
+/// The endpoints that a proxy in this locality uses.
 pub(crate) fn chosen(endpoints: &Endpoints, at: &Locality) -> Vec<LbEndpoint> {
     let selection = Selection::of(endpoints, at);
     let chosen = endpoints.endpoints.iter().filter(|endpoint| selection.takes(endpoint, at));
     chosen.map(|endpoint| lb_endpoint(&endpoint.address, endpoints.key.transport)).collect()
 }
 
-/// A place for datagrams at which nobody listens.
+/// A closed UDP port.
 pub(crate) fn nobody() -> LbEndpoint {
     let discarding = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     lb_endpoint(&EndpointAddress::Socket(discarding), Transport::Udp)

@@ -1,15 +1,15 @@
 //! Limits on the size of route tables.
 
-/// Routes of a virtual host up to which Envoy tries them one after the other as fast as it walks a match tree.
+/// Up to this many routes in a virtual host, Envoy's linear search is as fast as a match tree.
 pub(crate) const LIST_ROUTES: usize = 32;
 
-/// Matches of broader hostnames that a virtual host may repeat beyond as many as it has of its own.
+/// Matches inherited from broader hostnames that a virtual host may copy beyond the number of its own.
 pub(crate) const INHERITED_PER_HOST: usize = 8;
 
-/// Matches of broader hostnames that a listener may repeat before any of its hostnames share a virtual host.
+/// Inherited matches that a listener may copy before its hostnames start to share virtual hosts.
 pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 
-/// Matches that one listener may repeat in virtual hosts that cannot be match trees: about 20 MB of configuration.
+/// Matches that one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
 /// Route tables that the TLS listeners of a port share. More make a change smaller and the whole larger.

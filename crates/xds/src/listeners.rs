@@ -1,4 +1,4 @@
-//! What is bound and what is spoken there: Listeners with a filter chain for each server name.
+//! Envoy Listeners, with a filter chain for each server name.
 
 mod authority;
 mod chains;
@@ -31,7 +31,7 @@ use crate::values::{any, boolean, encode, tcp};
 
 pub(crate) use source::ListenerSource;
 
-/// The resource of an address. None where the offset leads beyond the last port.
+/// The Listener for an address. `None` if the port offset overflows the port range.
 pub(crate) fn resource(
     address: &BindAddress,
     port: &Port,
@@ -40,7 +40,7 @@ pub(crate) fn resource(
 ) -> Option<Arc<Resource>> {
     for listener in &port.listeners {
         for sink in &listener.tuning.metric_sinks {
-            // Its cluster is in the bootstrap; where it is comes by discovery.
+            // The sink's cluster is in the bootstrap, but its endpoints come from EDS.
             upstreams.cluster(&sink.cluster, listener);
         }
     }
@@ -98,12 +98,12 @@ fn filter<M: Message + Name>(name: &str, config: &M) -> ListenerFilter {
     }
 }
 
-/// The listeners of a port that take requests in clear.
+/// The plaintext HTTP listeners of a port.
 pub(crate) fn in_clear(port: &Port) -> Vec<&Arc<Listener>> {
     of(port, |listener| matches!(listener.protocol, portcullis_model::ListenerProtocol::Http))
 }
 
-/// The listeners of a port that take requests over TLS.
+/// The HTTPS and HTTP/3 listeners of a port.
 pub(crate) fn over_tls(port: &Port) -> Vec<&Arc<Listener>> {
     use portcullis_model::ListenerProtocol::{Http3, Https};
     of(port, |listener| matches!(listener.protocol, Https(_) | Http3(_)))

@@ -1,4 +1,4 @@
-//! What resources are called. Names follow from what they are about alone, so that they stay when anything else changes.
+//! Resource names. A name depends only on what it identifies, so it is stable when anything else changes.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -13,28 +13,29 @@ use sha2::{Digest, Sha256};
 use crate::limits::TLS_TABLES;
 use crate::routes::ClusterVariant;
 
-/// A cluster without endpoints: what is sent there is answered with 503.
+/// A cluster without endpoints. Requests to it get 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
 
-/// A cluster that does not exist: what is sent there is answered with 500, and connections to it are closed.
+/// A cluster that does not exist. Requests to it get 500, and connections are closed.
 pub(crate) const ABSENT: &str = "portcullis/absent";
 
-/// The table of all listeners in clear at an address.
+/// The route table of all plaintext listeners at an address.
 pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
     format!("{}/http", listener(address)).into()
 }
 
-/// The table of a listener over TLS. A table names the hostnames of the whole port, for 421, so listeners share [`TLS_TABLES`] of
-/// them, by a hash of their hostnames. Those that demand client certificates share none with those that do not.
+/// The route table of a TLS listener. Each table lists all hostnames of the port, to respond 421, so listeners
+/// share [`TLS_TABLES`] tables by a hash of their hostname. Those that require client certificates never share with
+/// those that do not.
 pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
     let digest = Sha256::digest(of.hostname.to_string());
     let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
     format!("{}/https/{number}{}", listener(address), guard(of)).into()
 }
 
-/// What tells the connections of a listener over TLS from all others. A connection keeps the name that it began with, so the
-/// name says for which hosts and clients it is: one that was made for another hostname, or before certificates were demanded, is
-/// served no more.
+/// Identifies the connections of a TLS listener. A connection keeps the value that it was accepted with, so the
+/// value includes the hostname and the client certificate requirement: after either changes, older connections are
+/// no longer served.
 pub(crate) fn tls_listener(of: &Listener) -> String {
     format!("{}/{}{}", full(&of.id), of.hostname, guard(of))
 }
@@ -44,12 +45,12 @@ fn guard(of: &Listener) -> &'static str {
     if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
 }
 
-/// How the names of a listener's virtual hosts begin.
+/// The prefix of the names of a listener's virtual hosts.
 pub(crate) fn host_prefix(id: &ListenerId) -> String {
     format!("{}/", full(id))
 }
 
-/// A backend as it is spoken to by listeners with a client certificate and TLS defaults, in one of its variants.
+/// The name of a cluster variant, for listeners with this client certificate and these TLS defaults.
 pub(crate) fn cluster(
     cluster: &Cluster,
     client: Option<&Certificate>,
@@ -71,20 +72,20 @@ pub(crate) fn cluster(
     name.into()
 }
 
-/// A name for a part of the model that follows from its content.
+/// A content-derived name for a part of the model.
 pub(crate) fn digest(part: &impl Serialize) -> String {
-    /// Enough that nobody can construct two parts with one name.
+    /// Enough to make collisions infeasible.
     const BYTES: usize = 16;
     let digest = Sha256::digest(serde_json::to_vec(part).unwrap_or_default());
     digest.iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// All backends of a route, by their weights.
+/// The weighted cluster for all backends of a route.
 pub(crate) fn shared(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }
 
-/// How clients are validated, by a digest of that.
+/// The name of a client validation context, from its digest.
 pub(crate) fn client_validation(digest: &str) -> Arc<str> {
     format!("clients:{digest}").into()
 }

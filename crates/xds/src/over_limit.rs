@@ -1,4 +1,4 @@
-//! Rules that Envoy cannot be given within [`LIST_COPIES`].
+//! Rules that cannot be translated within [`LIST_COPIES`].
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,14 +9,14 @@ use crate::limits::LIST_COPIES;
 use crate::listeners;
 use crate::routes::{self, Hostnames};
 
-/// A rule with a match that is answered with 500 on a listener, because the listener's route table would be too large with it.
+/// A rule with a match that responds 500 on a listener, because the route table would otherwise be too large.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleOverLimit {
     /// Its route.
     pub route: Origin,
-    /// Its place in the route, from 0.
+    /// Its index in the route, from 0.
     pub index: usize,
-    /// Where it is not served.
+    /// The listener on which it is not served.
     pub listener: ListenerId,
 }
 

@@ -1,4 +1,4 @@
-//! Which requests go where: route tables.
+//! Envoy route tables.
 
 mod announced;
 mod expression;
@@ -45,34 +45,35 @@ pub(crate) use split::fraction;
 pub(crate) use table::{Scheme, rules_over_limit};
 pub(crate) use widened::{failing, widened};
 
-/// A cluster as listeners of one Gateway speak to it.
+/// A cluster with the settings of the Gateway that uses it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct UsedCluster {
     pub(crate) cluster: Arc<Cluster>,
-    /// The certificate that is shown to it.
+    /// The client certificate presented to it.
     pub(crate) client: Option<Arc<Certificate>>,
     /// The Gateway's defaults, if the cluster uses TLS.
     pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
-    /// What is counted of it.
+    /// The optional statistics.
     pub(crate) statistics: Statistics,
     pub(crate) variant: ClusterVariant,
 }
 
-/// What sets the clusters of one backend apart, where Envoy has no setting for each request.
+/// Distinguishes the Envoy clusters of one backend, for settings that Envoy cannot vary per request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterVariant {
     Plain,
-    /// It has the retry policy of rules that have none.
+    /// It has the default retry policy, for rules without their own.
     Retries,
     /// Each connection carries one request.
     SingleUse,
 }
 
-/// The clusters that something leads to, with their names.
+/// The clusters that a resource uses, with their names.
 pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 
-/// Makes them the clusters of a newer model; false if one of them would have another name there, which follows from the
-/// certificate that is shown to it, or is gone.
+/// Updates the clusters to those of a newer model. False if the resource that uses them must be rebuilt: one was
+/// removed, has a new name because its client certificate changed, or started or stopped hashing the client's
+/// address.
 pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     used.iter_mut().all(|(_, used)| {
         let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
@@ -84,15 +85,15 @@ pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     })
 }
 
-/// Each of them once, in the order of their names.
+/// Sorts by name and removes duplicates.
 pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
     used.sort_by(|(one, _), (other, _)| one.cmp(other));
     used.dedup_by(|(one, _), (other, _)| one == other);
     used
 }
 
-/// Whether a cluster is shown what it was: nothing without TLS, the backend's own certificate where there is one, and else
-/// that of the listener, which is the same as before.
+/// Whether a cluster gets the same client certificate as before: none without TLS, else the backend's own, else the
+/// listener's, which has not changed.
 fn shows_the_same(before: &Cluster, now: &Cluster) -> bool {
     match (&before.tls, &now.tls) {
         (Some(before), Some(now)) => same(&before.identity, &now.identity),
@@ -100,7 +101,7 @@ fn shows_the_same(before: &Cluster, now: &Cluster) -> bool {
     }
 }
 
-/// Whether two are the same allocation, or none.
+/// Whether both are the same allocation, or both `None`.
 pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
     match (one, other) {
         (Some(one), Some(other)) => Arc::ptr_eq(one, other),
@@ -108,21 +109,21 @@ pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
     }
 }
 
-/// Notes which clusters are led to.
+/// Records the clusters that a resource uses while it is built.
 pub(crate) struct Upstreams<'m> {
     backends: &'m Backends<'m>,
     at: &'m Locality,
     statistics: Statistics,
     used: RefCell<UsedClusters>,
     shared: RefCell<Vec<Arc<Resource>>>,
-    /// The Secrets by which clients are validated, each with what it was made from.
+    /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
-    /// Whether a cluster was looked for that is not there.
+    /// Whether a cluster was looked up that does not exist.
     lacks: Cell<bool>,
 }
 
 impl<'m> Upstreams<'m> {
-    /// Of a model, for proxies at this place, which count these.
+    /// For a model's backends, and proxies in this locality with these statistics.
     pub(crate) fn of(backends: &'m Backends<'m>, at: &'m Locality, statistics: Statistics) -> Upstreams<'m> {
         Upstreams {
             backends,
@@ -135,18 +136,18 @@ impl<'m> Upstreams<'m> {
         }
     }
 
-    /// The same with nothing noted.
+    /// A copy with nothing recorded.
     fn anew(&self) -> Upstreams<'m> {
         Upstreams::of(self.backends, self.at, self.statistics)
     }
 
-    /// Notes clusters that something else has led to, and those that were made for it.
+    /// Records the used and generated clusters of a part that was built separately.
     fn note(&self, used: &UsedClusters, shared: Vec<Arc<Resource>>) {
         self.used.borrow_mut().extend_from_slice(used);
         self.shared.borrow_mut().extend(shared);
     }
 
-    /// Whether a cluster was looked for that is not there.
+    /// Whether a cluster was looked up that does not exist.
     fn lacks(&self) -> bool {
         self.lacks.get()
     }
@@ -189,7 +190,7 @@ impl<'m> Upstreams<'m> {
         name.to_string()
     }
 
-    /// The name of the Secret by which clients are validated so. `make` is called once for all listeners.
+    /// The name of the Secret for this client validation. `make` is called once for all listeners.
     pub(crate) fn validation(
         &self,
         clients: &Arc<ClientValidation>,
@@ -206,28 +207,28 @@ impl<'m> Upstreams<'m> {
         secret.name.to_string()
     }
 
-    /// The Secrets that were asked for by [`Upstreams::validation`].
+    /// The Secrets recorded by [`Upstreams::validation`].
     pub(crate) fn validations(&self) -> Vec<Arc<Resource>> {
         self.validations.borrow().iter().map(|(_, secret)| Arc::clone(secret)).collect()
     }
 
-    /// The clusters that were led to so far.
+    /// The clusters used so far.
     pub(crate) fn clusters(&self) -> Vec<Arc<Cluster>> {
         self.used.borrow().iter().map(|(_, used)| Arc::clone(&used.cluster)).collect()
     }
 
-    /// The clusters that were led to, and those that were made for it.
+    /// The used clusters, and the weighted UDP clusters that were generated.
     pub(crate) fn used(self) -> (UsedClusters, Vec<Arc<Resource>>) {
         (distinct(self.used.into_inner()), self.shared.into_inner())
     }
 }
 
-/// Where a rule is served.
+/// The context in which a rule is translated.
 pub(crate) struct Site<'m> {
     /// The hostname of the virtual host.
     pub(crate) pattern: &'m HostPattern,
     pub(crate) port_offset: u16,
-    /// Whether requests come over TLS.
+    /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
     pub(crate) upstreams: &'m Upstreams<'m>,
@@ -238,12 +239,12 @@ impl Site<'_> {
         self.upstreams.cluster(key, self.listener)
     }
 
-    /// The same for requests whose connection must not be reused.
+    /// The name of the cluster variant whose connections are not reused.
     pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.variant(key, self.listener, ClusterVariant::SingleUse)
     }
 
-    /// The same for the requests of a rule.
+    /// The name of the cluster variant for a rule's requests.
     fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
         let variant = if retry::is_usual(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
         self.upstreams.variant(key, self.listener, variant)

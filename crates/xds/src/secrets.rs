@@ -14,10 +14,10 @@ use rustls::pki_types::PrivateKeyDer;
 use crate::names;
 use crate::values::{bytes, encode, same_stream, text};
 
-/// Characters of a line of PEM (RFC 7468 §2).
+/// The line length of PEM (RFC 7468 §2).
 const LINE: usize = 64;
 
-/// How something refers to a certificate.
+/// The SDS reference to a certificate.
 pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
     SdsSecretConfig {
         name: names::certificate(certificate.origin()).to_string(),
@@ -47,7 +47,7 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     Arc::new(encode(name, &secret, vec![certificate.origin().clone()]))
 }
 
-/// The resource that says how clients are validated. It is named after its content, so that a change of CAs changes the filter
+/// The Secret for client validation. It is named after its content, so that a change of CAs changes the filter
 /// chains and drains their connections.
 pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource> {
     let name = names::client_validation(&encode("".into(), &context, Vec::new()).version);
@@ -55,7 +55,7 @@ pub(crate) fn validation(context: CertificateValidationContext) -> Arc<Resource>
     Arc::new(encode(name, &secret, Vec::new()))
 }
 
-/// A block of PEM (RFC 7468).
+/// A PEM block (RFC 7468).
 pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     let body = STANDARD.encode(der);
     let mut text = format!("-----BEGIN {label}-----\n");

@@ -1,35 +1,35 @@
-//! What no object says.
+//! Settings that come from the command line rather than from resources.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use portcullis_model::Locality;
 
-/// Header fields that a head may have: its size is bounded, and that is what counts.
+/// The maximum number of header fields. It is generous, because their total size is limited too.
 pub(crate) const MOST_FIELDS: u32 = 1000;
 
-/// How the Envoys of a fleet serve, beside what the model says.
+/// The settings of a fleet's Envoys that are not part of the model.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// Added to every listener's port.
     pub port_offset: u16,
-    /// Where the Envoys stand.
+    /// The Envoys' locality.
     pub locality: Locality,
-    /// The file, where the Envoys run, with the authorities that their system trusts.
+    /// The path of the system CA bundle on the Envoys' hosts.
     pub system_authorities: PathBuf,
     /// Listener ports at which connections begin with a PROXY protocol header.
     pub proxy_protocol_ports: Vec<u16>,
-    /// The largest head, in KiB, 1 to 8192.
+    /// The maximum size of request headers, in KiB, 1 to 8192.
     pub head_kibibytes: u32,
-    /// How long a head may take.
+    /// The timeout for receiving request headers.
     pub head_timeout: Duration,
-    /// How long a connection may be without a request.
+    /// The idle timeout of a connection without requests.
     pub idle_timeout: Duration,
-    /// How long a request may be without a byte either way.
+    /// The timeout of a request without traffic in either direction.
     pub stream_idle_timeout: Duration,
-    /// Streams at once on a connection of HTTP/2.
+    /// Concurrent streams per HTTP/2 or HTTP/3 connection.
     pub streams: u32,
-    /// How long a client's datagrams may stay away before its flow ends.
+    /// The idle timeout of a UDP flow.
     pub udp_idle_timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! Services that telemetry goes to.
+//! Telemetry collectors.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use portcullis_model::{ClusterKey, HeaderName, Listener};
 
 use crate::routes::Upstreams;
 
-/// The cluster of a collector, as a listener speaks to it, and the host that it is asked as.
+/// A collector's cluster name for a listener, and its authority.
 pub(crate) fn collector(
     key: &ClusterKey,
     listener: &Listener,
@@ -19,7 +19,7 @@ pub(crate) fn collector(
     (cluster, format!("{}.{}", origin.name, origin.namespace))
 }
 
-/// A collector that is told by gRPC.
+/// A collector as a gRPC service.
 pub(crate) fn grpc(
     key: &ClusterKey,
     headers: &[(HeaderName, Arc<str>)],

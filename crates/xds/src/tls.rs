@@ -1,4 +1,4 @@
-//! TLS on both sides.
+//! Downstream and upstream TLS contexts.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ use crate::routes::Upstreams;
 use crate::secrets;
 use crate::values::{boolean, exact, file, matcher, same_stream, text};
 
-/// How a listener ends TLS. `alpn` is what is agreed upon inside.
+/// A listener's TLS context, offering these ALPN protocols.
 pub(crate) fn downstream(
     server: &TlsServer,
     alpn: Vec<String>,
@@ -73,15 +73,15 @@ fn authorities(set: &CaSet) -> String {
     set.all().map(|der| secrets::pem("CERTIFICATE", der)).collect()
 }
 
-/// How TLS is spoken to a backend, to which `client` is shown. `spoken` is offered unless others are listed; `system` is
-/// the file of the authorities that Envoy's system trusts.
+/// The TLS context for a backend, presenting `client`. `spoken` is the default ALPN list, and `system` the path of
+/// the system CA bundle.
 pub(crate) fn upstream(
     tls: &UpstreamTls,
     client: Option<&Certificate>,
     spoken: Vec<String>,
     system: &Path,
 ) -> UpstreamTlsContext {
-    // Endpoints' own names are not sent (`Capabilities::endpoint_names`), and no certificate has an empty one.
+    // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
     let sent = match &tls.server_name {
         UpstreamName::Given(name) => name.as_str(),
         UpstreamName::OfEndpoints(_) => "",
@@ -93,7 +93,7 @@ pub(crate) fn upstream(
     let mut validation =
         CertificateValidationContext { match_typed_subject_alt_names: expected, ..Default::default() };
     match &tls.trust {
-        // Envoy does not know by itself where they are: it refuses `system_root_certs`.
+        // Envoy rejects `system_root_certs`, so it needs the path.
         Trust::System => validation.trusted_ca = Some(file(system)),
         Trust::Given(set) => validation.trusted_ca = Some(text(authorities(set))),
         Trust::Unchecked => {}
@@ -120,7 +120,7 @@ fn subject_name(name: &SubjectName) -> SubjectAltNameMatcher {
         SubjectName::Dns(HostPattern::Suffix(name)) => {
             subject(SanType::Dns, matcher(MatchPattern::Suffix(format!(".{}", name.as_str()))))
         }
-        // No certificate has it.
+        // Matches no certificate.
         SubjectName::Dns(HostPattern::Any) => subject(SanType::Dns, exact("")),
     }
 }

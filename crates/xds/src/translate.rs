@@ -1,4 +1,4 @@
-//! From a model to resources, keeping what did not change.
+//! Translates a model into Envoy resources, incrementally.
 
 mod made;
 #[cfg(test)]
@@ -16,8 +16,7 @@ use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners, names, secrets};
 use made::{Made, MadeFrom};
 
-/// Translates one model after the other. What a change did not touch is the same allocation in the next snapshot, and is not
-/// encoded again.
+/// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
 #[derive(Debug)]
 pub struct Translator {
     settings: Settings,
@@ -25,7 +24,7 @@ pub struct Translator {
     known: Known,
 }
 
-/// What was made last, and from what.
+/// The previous resources and their inputs.
 #[derive(Debug, Default)]
 struct Known {
     listeners: BTreeMap<BindAddress, Made>,
@@ -39,12 +38,12 @@ struct MadeCluster {
     used: UsedCluster,
     endpoints: Option<Arc<Endpoints>>,
     resource: Arc<Resource>,
-    /// Where its endpoints are, unless they are a part of it.
+    /// Its EDS resource, unless its endpoints are inline.
     assignment: Option<Arc<Resource>>,
 }
 
 impl Translator {
-    /// Begins with nothing.
+    /// A translator with an empty cache.
     #[must_use]
     pub fn new(settings: Settings) -> Translator {
         Translator { settings, snapshot: Snapshot::default(), known: Known::default() }
@@ -86,7 +85,7 @@ impl Translator {
         &self.snapshot
     }
 
-    /// The listeners and route tables, which are as before where they are made from the same.
+    /// The listeners and route tables, reusing those whose input is unchanged.
     fn served(
         &self,
         backends: &Backends<'_>,
@@ -104,7 +103,7 @@ impl Translator {
             let made = Made::anew(listeners.remove(address), from, backends, at, make);
             bound.extend(made.map(|made| (*address, made)));
             if address.transport == Transport::Udp {
-                continue; // requests come over TCP
+                continue; // HTTP/3 uses the tables of the TCP port
             }
             for (name, from, tls) in tables_of(address, port) {
                 let make = |from: &MadeFrom, upstreams: &Upstreams<'_>, hosts: &mut KnownHosts| {
@@ -141,7 +140,7 @@ impl Translator {
             .collect()
     }
 
-    /// A cluster and its endpoints, each as before if it is made from the same.
+    /// A cluster and its endpoints, each reused if its input is unchanged.
     fn cluster(
         &self,
         name: &Arc<str>,
@@ -180,7 +179,7 @@ fn table(
     Arc::new(table.with_table_recovery(Arc::new(source)))
 }
 
-/// The certificates that are shown to anybody.
+/// The server and client certificates in use.
 fn certificates(
     model: &Model,
     used: &UsedClusters,
@@ -200,7 +199,7 @@ fn certificates(
     all.into_iter().map(made).collect()
 }
 
-/// The tables of an address: what they are called, what they follow from, and whether over TLS.
+/// The route tables of an address: the name and input of each, and whether it is for TLS.
 fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, MadeFrom, bool)> {
     let mut tables = Vec::new();
     let clear = listeners::in_clear(port);

@@ -1,4 +1,4 @@
-//! Small values of Envoy's API.
+//! Constructors for small values of Envoy's API.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{Origin, Pattern, ValueMatch};
 use prost::{Message, Name};
 
-/// Names a message of our own after the one of Envoy's that it is encoded as.
+/// Gives one of our messages the type name of the Envoy message that it encodes.
 macro_rules! encoded_as {
     ($message:ty, $package:literal, $name:literal) => {
         impl prost::Name for $message {
@@ -29,7 +29,7 @@ macro_rules! encoded_as {
 }
 pub(crate) use encoded_as;
 
-/// Packs a message. The encoding of a message without maps follows from its content.
+/// Packs a message into an `Any`. The encoding is deterministic if the message has no hash maps.
 pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
     Any { type_url: M::type_url(), value: message.encode_to_vec() }
 }
@@ -62,7 +62,7 @@ pub(crate) fn duration(duration: Duration) -> protobuf::Duration {
     }
 }
 
-/// Where everything that a resource refers to comes from: the stream that the resource came by.
+/// The config source for all references: the ADS stream.
 pub(crate) fn same_stream() -> ConfigSource {
     ConfigSource {
         resource_api_version: 2, // ApiVersion.V3
@@ -79,7 +79,7 @@ pub(crate) fn udp(address: std::net::SocketAddr) -> Address {
     named(address.ip().to_string(), address.port(), socket_address::Protocol::Udp)
 }
 
-/// An address whose host may be a name, where Envoy resolves names.
+/// A socket address. The host may be a DNS name where Envoy resolves names.
 pub(crate) fn named(host: String, port: u16, protocol: socket_address::Protocol) -> Address {
     Address {
         address: Some(address::Address::SocketAddress(SocketAddress {
@@ -95,12 +95,12 @@ pub(crate) fn unix(path: &str) -> Address {
     Address { address: Some(address::Address::Pipe(Pipe { path: path.to_owned(), mode: 0 })) }
 }
 
-/// What is text, such as PEM, shown as it is.
+/// Inline text, such as PEM.
 pub(crate) fn text(content: String) -> DataSource {
     DataSource { specifier: Some(data_source::Specifier::InlineString(content)), ..DataSource::default() }
 }
 
-/// What a file of Envoy's machine holds.
+/// A file on Envoy's host.
 pub(crate) fn file(path: &Path) -> DataSource {
     let path = path.display().to_string();
     DataSource { specifier: Some(data_source::Specifier::Filename(path)), ..DataSource::default() }
@@ -121,7 +121,7 @@ pub(crate) fn regex(expression: impl Into<String>) -> RegexMatcher {
     RegexMatcher { regex: expression.into(), ..RegexMatcher::default() }
 }
 
-/// A pattern as Envoy's regular expressions (RE2) write it: patterns are of the subset that both have.
+/// A pattern as an RE2 expression. The model allows only syntax that RE2 has too.
 pub(crate) fn pattern(pattern: &Pattern) -> RegexMatcher {
     regex(pattern.as_str())
 }

@@ -1,4 +1,4 @@
-//! A connection to a controller, whose both ends have shown a certificate.
+//! A mutual TLS connection to a controller.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,7 @@ use tower::service_fn;
 use super::Client;
 use crate::limits;
 
-/// Why there is no connection.
+/// Why connecting failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
     #[error("{0}")]
@@ -34,7 +34,7 @@ pub(super) enum ConnectError {
 }
 
 impl Client {
-    /// A connection to one of the controllers, once it is known whom to trust.
+    /// Connects to one of the controllers, once the TLS configuration is loaded.
     pub(super) async fn connect(&self) -> Result<Channel, ConnectError> {
         let mut tls = self.tls.clone();
         let tls = tls.wait_for(Option::is_some).await.map(|tls| tls.clone()).ok().flatten();
@@ -49,7 +49,7 @@ impl Client {
         let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let given = service_fn(move |_| {
             let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
-            // Who has lost it begins again from above.
+            // There is no second connection here: `Client::run` reconnects.
             async move { stream.ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from) }
         });
         let (interval, patience) = limits::CLIENT_KEEPALIVE;
@@ -59,8 +59,8 @@ impl Client {
     }
 }
 
-/// With TLS 1.3 a client is done before its certificate is judged. The verdict is what comes next: an alert, or the SETTINGS
-/// of HTTP/2. Who writes before that may learn no more than that the connection is closed.
+/// With TLS 1.3 the client finishes its handshake before the server checks its certificate. So this waits for what
+/// follows: an alert, or the HTTP/2 SETTINGS. A client that wrote first might only see a closed connection.
 async fn shake_hands(
     tls: TlsConnector,
     name: ServerName<'static>,

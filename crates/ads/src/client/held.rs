@@ -1,4 +1,5 @@
-//! What a proxy has taken, as it came: told when a stream begins, and kept in a file for a start without a controller.
+//! The resources that a proxy has accepted. Their versions are reported when a stream opens, and they are saved to
+//! a file so that the proxy can start without a controller.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,24 +12,24 @@ use sha2::{Digest, Sha256};
 use crate::received::Received;
 use crate::resource::ResourceType;
 
-/// What a file begins with: what it is, and the number of its form.
+/// The first line of a cache file, with its format version.
 const MAGIC: &[u8] = b"portcullis resources 1\n";
-/// Bytes of the digest of what comes after it.
+/// Length in bytes of the checksum that follows it.
 const DIGEST: usize = 32;
 
-/// The versions of resources by name, of each type.
+/// Resource versions by type and name.
 pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
 
-/// Why a file says nothing.
+/// Why a cache file cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// It begins with something else.
+    /// It is not a cache file of this format.
     #[error("it is of another form")]
     Form,
-    /// It ends too early, or something in it was changed.
+    /// It is truncated or fails its checksum.
     #[error("it is damaged")]
     Damaged,
-    /// It is about what another fleet serves.
+    /// It belongs to another fleet.
     #[error("it is of another fleet")]
     OtherFleet,
 }
@@ -43,35 +44,35 @@ struct Content {
 /// Resources of a type by name.
 type Contents = BTreeMap<Arc<str>, Content>;
 
-/// Resources by type and name. Its clones share what has not changed.
+/// Resources by type and name. Clones share the types that have not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Held {
     types: BTreeMap<ResourceType, Arc<Contents>>,
 }
 
 impl Held {
-    /// Holds a resource in the place of the one of its name.
+    /// Inserts or replaces a resource.
     pub fn put(&mut self, kind: ResourceType, resource: &Received) {
         let content =
             Content { version: resource.version.as_str().into(), body: resource.body.as_slice().into() };
         Arc::make_mut(self.types.entry(kind).or_default()).insert(resource.name.as_str().into(), content);
     }
 
-    /// Holds what another one holds, in the place of what has the same name.
+    /// Inserts or replaces all resources of another cache.
     pub fn extend(&mut self, other: Held) {
         for (kind, resources) in other.types.into_iter().filter(|(_, resources)| !resources.is_empty()) {
             Arc::make_mut(self.types.entry(kind).or_default()).extend(Arc::unwrap_or_clone(resources));
         }
     }
 
-    /// Holds it no more.
+    /// Removes a resource.
     pub fn remove(&mut self, kind: ResourceType, name: &str) {
         if let Some(resources) = self.types.get_mut(&kind).filter(|resources| resources.contains_key(name)) {
             Arc::make_mut(resources).remove(name);
         }
     }
 
-    /// All of a type.
+    /// All resources of a type.
     pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = Received> {
         let resources = self.types.get(&kind).into_iter().flat_map(|resources| resources.iter());
         resources.map(|(name, content)| Received {
@@ -81,7 +82,7 @@ impl Held {
         })
     }
 
-    /// The versions of all.
+    /// The versions of all resources.
     #[must_use]
     pub fn versions(&self) -> Versions {
         let versions = |resources: &Contents| {
@@ -91,7 +92,7 @@ impl Held {
         self.types.iter().map(|(kind, resources)| (*kind, versions(resources))).collect()
     }
 
-    /// The bytes of a file that holds all, for a fleet. It has keys in it.
+    /// Serializes the cache for a fleet. The result contains private keys.
     #[must_use]
     pub fn to_file(&self, fleet: &str) -> Vec<u8> {
         let mut content = fleet.to_owned().encode_length_delimited_to_vec();
@@ -112,10 +113,10 @@ impl Held {
         [MAGIC, Sha256::digest(&content).as_slice(), content.as_slice()].concat()
     }
 
-    /// What a file holds for a fleet. Types of another release are left out.
+    /// Reads a fleet's cache file. Resource types of other releases are skipped.
     ///
     /// # Errors
-    /// When it is not whole, or not for this fleet.
+    /// When the file is corrupt, of another format, or for another fleet.
     pub fn from_file(bytes: &[u8], fleet: &str) -> Result<Held, Unreadable> {
         let (digest, mut content) = bytes
             .strip_prefix(MAGIC)
@@ -157,17 +158,15 @@ mod tests {
         held
     }
 
-    /// What is written is what is read.
     #[test]
-    fn a_file_holds_all() {
+    fn a_cache_file_round_trips() {
         let file = held().to_file("site/web");
         assert_eq!(Held::from_file(&file, "site/web"), Ok(held()));
         assert_eq!(Held::from_file(&Held::default().to_file(""), ""), Ok(Held::default()));
     }
 
-    /// Whatever became of a file: it says nothing rather than something else.
     #[test]
-    fn a_file_that_is_not_whole_is_refused() {
+    fn a_truncated_or_corrupt_file_is_rejected() {
         let file = held().to_file("site/web");
         assert_eq!(Held::from_file(&file, "site/other"), Err(Unreadable::OtherFleet));
         assert_eq!(Held::from_file(b"", "site/web"), Err(Unreadable::Form));
@@ -181,9 +180,8 @@ mod tests {
         }
     }
 
-    /// Who shares an older state does not see what comes after.
     #[test]
-    fn a_clone_stays_as_it_was() {
+    fn a_clone_does_not_see_later_changes() {
         let mut now = held();
         let before = now.clone();
         now.remove(ResourceType::NativePort, "a");

@@ -1,11 +1,11 @@
-//! How long to wait before the next try to connect.
+//! Backoff between connection attempts.
 
 use std::time::Duration;
 
-/// The first pause, and the longest: a controller counts on who comes back at least every three seconds.
+/// The first and the longest delay. Controllers rely on proxies reconnecting at least every three seconds.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
 
-/// Pauses that grow. Each is cut at random, so that those who lost the same controller do not all come at once.
+/// Exponential backoff with jitter, so that proxies that lost the same controller do not all reconnect at once.
 pub(super) struct Pauses {
     next: Duration,
 }
@@ -17,7 +17,7 @@ impl Default for Pauses {
 }
 
 impl Pauses {
-    /// The next one: from a half of what it may be to all of it.
+    /// The next delay: between 50 and 100 % of the current maximum.
     pub(super) fn next(&mut self) -> Duration {
         let most = self.next;
         self.next = (most * 2).min(PAUSES.1);
@@ -29,9 +29,8 @@ impl Pauses {
 mod tests {
     use super::*;
 
-    /// They double up to the longest, and are never cut by more than a half.
     #[test]
-    fn pauses_grow_and_are_cut_at_random() {
+    fn delays_double_up_to_the_maximum_with_at_most_half_jitter() {
         let mut pauses = Pauses::default();
         for most in [200, 400, 800, 1600, 3000, 3000].map(Duration::from_millis) {
             let pause = pauses.next();

@@ -1,4 +1,4 @@
-//! One stream: what is asked for first, and an answer to each response.
+//! One ADS stream: the initial subscriptions, then an ACK or NACK for each response.
 
 use std::error::Error;
 
@@ -23,7 +23,7 @@ use crate::{features, limits};
 /// The name that stands for every resource of a type.
 const WILDCARD: &str = "*";
 
-/// Why a stream has ended, or never begun.
+/// Why a stream ended or could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Ended {
     #[error(transparent)]
@@ -36,7 +36,7 @@ pub(super) enum Ended {
     Closed,
 }
 
-/// Has `taker` take what comes until the stream ends. `begun` becomes true with the first response.
+/// Passes responses to `taker` until the stream ends. Sets `begun` on the first response.
 pub(super) async fn follow(
     channel: Channel,
     client: &Client,
@@ -46,7 +46,7 @@ pub(super) async fn follow(
     let (requests, receiver) = unbounded_channel();
     let node = describe(&client.node, taker.supported_filters());
     for request in first_requests(node, taker.held()) {
-        let _ = requests.send(request); // the receiver is here
+        let _ = requests.send(request); // cannot fail: the receiver is still in scope
     }
     let mut service =
         AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(limits::RESPONSE);
@@ -71,7 +71,7 @@ pub(super) async fn follow(
     }
 }
 
-/// A request for everything of each type that is not held yet.
+/// A wildcard subscription for each type, with the versions that the proxy has.
 fn first_requests(node: core::Node, mut held: Versions) -> Vec<DeltaDiscoveryRequest> {
     let request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
@@ -86,7 +86,7 @@ fn first_requests(node: core::Node, mut held: Versions) -> Vec<DeltaDiscoveryReq
     requests
 }
 
-/// What a proxy says of itself.
+/// The proxy's identity and features.
 fn describe(node: &Node, filters: FilterKinds) -> core::Node {
     core::Node {
         id: node.id.to_string(),
@@ -98,7 +98,7 @@ fn describe(node: &Node, filters: FilterKinds) -> core::Node {
     }
 }
 
-/// Has a response taken; what goes back.
+/// Applies a response and returns its ACK or NACK.
 async fn answer(response: DeltaDiscoveryResponse, taker: &mut impl Taker) -> DeltaDiscoveryRequest {
     let bytes = response.encoded_len();
     let DeltaDiscoveryResponse { type_url, nonce, resources, removed_resources, .. } = response;
@@ -129,7 +129,7 @@ fn ended(status: &Status) -> Ended {
     let words = status.message();
     match status.code() {
         Code::PermissionDenied | Code::Unauthenticated => Ended::Denied(words.to_owned()),
-        // What broke the connection is told by the innermost cause alone: a refused certificate, say.
+        // Only the root cause says what broke the connection, such as a rejected certificate.
         _ => Ended::Broken(innermost(status).unwrap_or_else(|| words.to_owned())),
     }
 }

@@ -1,4 +1,4 @@
-//! A published snapshot, and what differs between two.
+//! A published snapshot, and the difference between two.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ impl Edition {
         self.snapshot.get(kind, name).cloned()
     }
 
-    /// The names of a type under which `later` has something else.
+    /// The names of a type that were added, changed or removed in `later`.
     pub(crate) fn changes(&self, later: &Edition, kind: ResourceType) -> Vec<Arc<str>> {
         let (old, new) = (self.snapshot.all(kind), later.snapshot.all(kind));
         match (old, new) {
@@ -30,7 +30,7 @@ impl Edition {
     }
 }
 
-/// Walks both in the order of their names.
+/// Merges both maps in name order.
 fn differences(old: &ResourceMap, new: &ResourceMap) -> Vec<Arc<str>> {
     let mut names = Vec::new();
     let mut old = old.iter().peekable();
@@ -64,9 +64,9 @@ mod tests {
         entries.iter().map(resource).collect()
     }
 
-    /// What is new, different or gone, in order; equal content in another allocation is no difference.
+    /// Equal content in another allocation is not a difference.
     #[test]
-    fn differences_are_what_is_new_different_or_gone() {
+    fn differences_are_the_added_changed_and_removed_names_in_order() {
         let old = map(&[("a", 1), ("c", 1), ("d", 1), ("y", 1), ("z", 1)]);
         let new = map(&[("b", 1), ("c", 1), ("d", 2), ("x", 1)]);
         let names = differences(&old, &new);

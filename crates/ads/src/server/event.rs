@@ -1,4 +1,4 @@
-//! What the server tells whoever runs it.
+//! The events that the server reports to its owner.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use portcullis_model::RuleId;
 
 use crate::resource::{Resource, ResourceType};
 
-/// The number of a publication; later ones are greater.
+/// The sequence number of a published snapshot.
 pub type Generation = u64;
 
-/// Who is at the other end of a stream, by what it says of itself.
+/// A proxy's self-reported identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Node {
-    /// `node.id` of its bootstrap: one Envoy.
+    /// Its `node.id`, which identifies one proxy.
     pub id: Arc<str>,
-    /// `node.cluster` of its bootstrap: the Envoys that serve alike.
+    /// Its `node.cluster`, shared by proxies with the same configuration.
     pub cluster: Arc<str>,
-    /// Its version, such as `1.40.0`; empty if it does not say.
+    /// Its version, such as `1.40.0`, or empty.
     pub version: Arc<str>,
 }
 
 impl Node {
-    /// What an Envoy says of itself.
+    /// Reads the `node` field of a request.
     #[must_use]
     pub(crate) fn of(node: &core::Node) -> Node {
         let version = match &node.user_agent_version_type {
@@ -47,78 +47,78 @@ impl fmt::Display for Node {
     }
 }
 
-/// Why an Envoy refused a resource, in so far as the server treats it differently.
+/// The kinds of rejection that the server handles differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalReason {
-    /// It does not understand or accept the content, and will not until that changes.
+    /// The content is invalid. It is not sent again until it changes.
     Invalid,
-    /// A listener's address cannot be bound now. It is tried again every few seconds.
+    /// A listener's address cannot be bound now. It is retried every few seconds.
     CannotBind,
-    /// A listener's access log cannot be had. The listener serves without it, and is tried with it again when it changes.
+    /// A listener's access log is invalid or cannot be opened. The listener serves without it until it changes.
     AccessLog,
 }
 
-/// A rule of a route table that an Envoy refused.
+/// A rule that Envoy rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedRule {
-    /// Which.
+    /// The rule.
     pub rule: RuleId,
-    /// Envoy's words.
+    /// Envoy's error message.
     pub message: Arc<str>,
 }
 
 /// What happened on a stream.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// An Envoy opened its stream.
+    /// A proxy opened a stream.
     Connected {
-        /// Which.
+        /// The proxy.
         node: Arc<Node>,
     },
     /// Its stream ended.
     Disconnected {
-        /// Whose.
+        /// The proxy.
         node: Arc<Node>,
     },
-    /// It has taken these. What they look up may still be on its way: see [`Event::Settled`].
+    /// The proxy acknowledged these resources. Their dependencies may still be in flight: see [`Event::Settled`].
     Applied {
-        /// Which Envoy.
+        /// The proxy.
         node: Arc<Node>,
         /// Their type.
         kind: ResourceType,
-        /// What it has taken.
+        /// The acknowledged resources.
         resources: Vec<Arc<Resource>>,
     },
-    /// It has refused this version of a resource, which is not sent to it again; what it had before stays, as far as
-    /// that protects no less, and everything else goes on.
+    /// The proxy rejected this version of a resource, which is not sent to it again. It keeps the previous version
+    /// unless that protects less. Other resources are unaffected.
     Refused {
-        /// Which Envoy.
+        /// The proxy.
         node: Arc<Node>,
         /// The resource's type.
         kind: ResourceType,
-        /// What it has refused.
+        /// The rejected resource.
         resource: Arc<Resource>,
-        /// Whether it is tried again by itself.
+        /// The kind of rejection, which decides whether it is retried.
         reason: RefusalReason,
-        /// Envoy's words.
+        /// The proxy's error message.
         message: Arc<str>,
     },
-    /// It serves a route table without these rules, each of which it refused, until they change; their requests are answered
-    /// with an error. Replaces what was said of this table before.
+    /// Envoy rejected these rules and serves the route table without them until they change. Their requests get
+    /// 500. Replaces earlier reports for this table.
     Dropped {
-        /// Which Envoy.
+        /// The proxy.
         node: Arc<Node>,
         /// The table's name.
         table: Arc<str>,
-        /// The rules; none if it has all again.
+        /// The dropped rules. Empty once all are served again.
         rules: Vec<DroppedRule>,
     },
-    /// It has everything of this publication that it wants and has not refused, and what is no more has been taken from
-    /// it. Endpoints have been sent and are not waited for.
+    /// The proxy has every resource of this generation that it subscribes to and did not reject, and obsolete ones
+    /// are removed. Endpoints have been sent, but their ACK is not awaited.
     Settled {
-        /// Which Envoy.
+        /// The proxy.
         node: Arc<Node>,
-        /// The publication.
+        /// The generation.
         generation: Generation,
     },
 }

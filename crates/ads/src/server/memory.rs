@@ -1,4 +1,4 @@
-//! What Envoys refused: who comes back is not sent it again, and who is new begins without it.
+//! Remembers NACKs across streams, so that reconnecting and new Envoys are not sent what will be rejected.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,19 +8,19 @@ use super::session::Refused;
 use crate::limits;
 use crate::recovery::DroppedRulesReport;
 
-/// What Envoys refused.
+/// The NACKs of disconnected Envoys, and the dropped rules of each group.
 #[derive(Default)]
 pub(crate) struct Memory {
     nodes: Mutex<HashMap<Arc<Node>, Refused>>,
     kindred: Mutex<HashMap<Kindred, HashMap<Arc<str>, DroppedRulesReport>>>,
 }
 
-/// Envoys that are likely to judge alike: `node.cluster` and version.
+/// Envoys that probably reject the same things: those with equal `node.cluster` and version.
 type Kindred = (Arc<str>, Arc<str>);
 
 impl Memory {
-    /// What a node refused on its last stream. Another version of Envoy may accept it. Who is new begins without the rules
-    /// that others of its kind refused, and is asked about them when it serves.
+    /// What a node rejected on its last stream; another Envoy version may accept it. A new node starts without the
+    /// rules that its group rejected, and tries them once it is serving.
     pub(crate) fn recall(&self, node: &Node) -> Refused {
         if let Some(refused) = lock(&self.nodes).remove(node) {
             return refused;
@@ -30,7 +30,7 @@ impl Memory {
         Refused { tables: tables.collect(), ..Refused::default() }
     }
 
-    /// Keeps what a node refused.
+    /// Stores what a node rejected.
     pub(crate) fn keep(&self, node: &Arc<Node>, refused: Refused) {
         if refused.quarantined.is_empty() && refused.tables.is_empty() {
             return;
@@ -40,7 +40,7 @@ impl Memory {
         nodes.insert(Arc::clone(node), refused);
     }
 
-    /// Takes note of the rules of a table without which a node serves.
+    /// Records a table's dropped rules for the node's group.
     pub(crate) fn share(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
         let mut known = lock(&self.kindred);
         if dropped.rules.is_empty() {
@@ -60,7 +60,7 @@ fn kindred(node: &Node) -> Kindred {
     (Arc::clone(&node.cluster), Arc::clone(&node.version))
 }
 
-/// At worst something is refused once more.
+/// Bounds a map by clearing it. At worst, something is rejected once more.
 fn make_room<K, V>(map: &mut HashMap<K, V>) {
     if map.len() >= limits::REMEMBERED {
         map.clear();

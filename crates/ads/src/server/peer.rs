@@ -1,4 +1,4 @@
-//! Who may be at the other end of a connection, and for which nodes it speaks.
+//! Authentication and authorization of proxies.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use super::event::Node;
 /// The other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peer {
-    /// A process of this host that could open the socket.
+    /// A local process that could open the Unix socket.
     Local,
-    /// Who proved to have the key of the first of these certificates, which is under an authority that the server trusts.
+    /// A TLS client with this verified certificate chain, leaf first.
     Certified(Arc<[CertificateDer<'static>]>),
 }
 
-/// Says whether a peer speaks for a node. It is asked once a stream.
+/// Decides whether a peer may act as a node. Called once per stream.
 pub type Authoriser = Arc<dyn Fn(&Peer, &Node) -> bool + Send + Sync>;

@@ -1,4 +1,4 @@
-//! What is published, and for whom.
+//! The published snapshots, by audience.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use super::edition::Edition;
 use super::event::{Generation, Node};
 
-/// Whom a snapshot is for.
+/// The proxies that a snapshot is for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Audience {
-    /// Every Envoy that has none of its own.
+    /// Every proxy without a more specific snapshot.
     Everyone,
-    /// The Envoys with this `node.cluster`.
+    /// The proxies with this `node.cluster`.
     Cluster(Arc<str>),
-    /// The Envoy with this `node.id`.
+    /// The proxy with this `node.id`.
     Node(Arc<str>),
 }
 
@@ -22,7 +22,7 @@ pub enum Audience {
 pub(crate) struct Published {
     editions: HashMap<Audience, Edition>,
     generation: Generation,
-    /// Whether streams are to end.
+    /// Whether the server is closed.
     pub(crate) closed: bool,
 }
 
@@ -40,7 +40,7 @@ impl Published {
         self.editions.remove(audience);
     }
 
-    /// What a node is to have: what is for it alone, else for its cluster, else for everyone.
+    /// The most specific snapshot for a node: its own, its cluster's, or everyone's.
     pub(crate) fn of(&self, node: &Node) -> Option<&Edition> {
         let own = self.editions.get(&Audience::Node(Arc::clone(&node.id)));
         let cluster = || self.editions.get(&Audience::Cluster(Arc::clone(&node.cluster)));
@@ -52,7 +52,6 @@ impl Published {
 mod tests {
     use super::*;
 
-    /// What is for a node alone goes before what is for its cluster, and that before what is for everyone.
     #[test]
     fn the_narrowest_audience_wins() {
         let mut published = Published::default();

@@ -1,4 +1,4 @@
-//! What an Envoy looks up when it has taken a resource: it serves with it only then.
+//! The resources that Envoy fetches while it warms a cluster or listener.
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType;
@@ -9,7 +9,7 @@ use prost::{Message, Name};
 
 use crate::resource::{Resource, ResourceType};
 
-/// A resource that another one looks up.
+/// A resource that another one depends on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Reference {
     pub(crate) kind: ResourceType,
@@ -24,7 +24,7 @@ pub(crate) fn references(kind: ResourceType, resource: &Resource) -> Vec<Referen
         ResourceType::Listener => {
             Listener::decode(body).map(|listener| routes(&listener)).unwrap_or_default()
         }
-        // Our own proxies subscribe to everything, and put together what has come.
+        // Native proxies subscribe to everything and resolve references themselves.
         _ => Vec::new(),
     }
 }

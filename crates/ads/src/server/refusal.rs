@@ -1,4 +1,4 @@
-//! What an Envoy's words of refusal say about the resources of the response that it refused as a whole.
+//! Finds the rejected resources in a NACK's error message.
 
 use std::sync::Arc;
 
@@ -6,15 +6,15 @@ use super::event::RefusalReason;
 use crate::received;
 use crate::resource::Resource;
 
-/// What begins the list of what was refused, in the words of Envoy's CDS and LDS and of our own proxies, and what stands
-/// between two of it.
+/// The prefix and separator of the list of rejected resources, as written by Envoy's CDS, its LDS, and native
+/// proxies.
 const LISTS: [(&str, &str); 3] = [
     ("Error adding/updating cluster(s) ", ", "),
     ("Error adding/updating listener(s) ", "\n"),
     (received::REFUSED, "\n"),
 ];
 
-/// A resource that was refused.
+/// A rejected resource.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Refusal {
     pub(crate) resource: Arc<Resource>,
@@ -32,14 +32,13 @@ impl Refusal {
     }
 }
 
-/// Whether the message names a part of a response, the rest of which was taken.
+/// Whether the NACK rejects only the resources that it names, and accepts the rest of the response.
 pub(crate) fn is_of_a_part(message: &str) -> bool {
     message.starts_with(received::REFUSED)
 }
 
-/// Those of `resources` that the message names as refused, each with what it says of it. Envoy names what it refuses of
-/// listeners and clusters once it could read the response; of anything else, and of what breaks the rules of its proto
-/// files, it says only what is wrong.
+/// The `resources` that the message names, each with its own error. Envoy names listeners and clusters if it could
+/// parse the response. For other types, and for proto validation errors, it names none.
 pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Refusal> {
     let list = LISTS.iter().find_map(|(start, separator)| Some((message.split_once(start)?.1, separator)));
     let Some((list, separator)) = list else {
@@ -59,7 +58,7 @@ pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Refusal> 
     refusals.map(|((start, r), end)| Refusal::new(Arc::clone(r), &part(*start, end, &r.name))).collect()
 }
 
-/// Where the entry of a name begins.
+/// The offset of a name's entry in the list.
 fn entry(list: &str, separator: &str, name: &str) -> Option<usize> {
     let starts = |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
     list.match_indices(name)
@@ -84,9 +83,9 @@ mod tests {
         named.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
     }
 
-    /// The words of Envoy 1.40 for one listener, two, and two clusters; a name that is part of another is not blamed.
+    /// The messages are Envoy 1.40's. A name that is part of another name does not count.
     #[test]
-    fn the_named_are_blamed() {
+    fn named_resources_are_found_with_their_errors() {
         let bind =
             "Error adding/updating listener(s) b: cannot bind '127.0.0.1:80': Address already in use\n";
         let said = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
@@ -101,9 +100,8 @@ mod tests {
         assert_eq!(blamed(clusters, &["x", "y"]), [invalid("x", "no type"), invalid("y", "no hosts")]);
     }
 
-    /// Nobody is blamed for what names nobody.
     #[test]
-    fn an_unnamed_refusal_blames_nobody() {
+    fn a_message_without_names_finds_nothing() {
         assert_eq!(blamed("Proto constraint validation failed (x: value is required)", &["x"]), []);
     }
 }

@@ -1,4 +1,4 @@
-//! Aggregated discovery as a gRPC service.
+//! The ADS gRPC service.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ impl AggregatedDiscoveryService for Service {
         request: Request<Streaming<DeltaDiscoveryRequest>>,
     ) -> Result<Response<Self::DeltaAggregatedResourcesStream>, Status> {
         let peer = request.extensions().get::<Peer>().cloned().unwrap_or(Peer::Local);
-        // One response at a time: what comes after it is decided when it has gone.
+        // One response at a time: the next is computed only after this one is sent.
         let (responses, receiver) = mpsc::channel(1);
         let stream = Stream {
             requests: request.into_inner(),

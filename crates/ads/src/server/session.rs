@@ -1,14 +1,15 @@
 //! One proxy's stream as a state machine, without I/O or clock: requests and snapshots go in, the next response comes out.
 //!
-//! Nothing is queued: what is to be sent next follows from what the proxy has, wants and should have at the moment when it
-//! can be sent. A stream works in *rounds*. In a round one snapshot is the target, and its changes are sent in the order
-//! that lets nothing refer to what is not there ([`stages`]): to an Envoy
+//! Nothing is queued: the next response is computed from the proxy's state at the moment when it can be sent. A
+//! stream works in *rounds*. Each round has one target snapshot, and sends its changes in an order that leaves no
+//! reference dangling ([`stages`]). For Envoy:
 //!
-//! 1. secrets and clusters that are new or different;
-//! 2. when these are acknowledged, and the endpoints of the clusters sent: route tables and listeners;
-//! 3. when these are acknowledged: what is no more, in the reverse order.
+//! 1. new and changed secrets and clusters;
+//! 2. once these are acknowledged and the clusters' endpoints are sent: route tables and listeners;
+//! 3. once these are acknowledged: removals, in reverse order.
 //!
-//! Then the newest snapshot becomes the target. Endpoints stand apart: those of the newest snapshot are sent at once.
+//! Then the newest snapshot becomes the target. Endpoints bypass rounds: those of the newest snapshot are sent
+//! immediately.
 
 #[cfg(test)]
 mod client;
@@ -39,12 +40,12 @@ use crate::recovery::DroppedRulesReport;
 use crate::resource::{Engine, Resource, ResourceMap, ResourceType};
 use types::Types;
 
-/// Something that came of a request or of a round.
+/// A result of a request or of a round, which becomes an event.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Notice {
     Applied(ResourceType, Vec<Arc<Resource>>),
     Refused(ResourceType, Refusal),
-    /// The rules that a route table is served without from now on.
+    /// The rules now dropped from a route table.
     Dropped(Arc<str>, DroppedRulesReport),
     Settled(Generation),
 }
@@ -53,31 +54,31 @@ pub(crate) enum Notice {
 enum Step {
     Send(Box<DeltaDiscoveryResponse>),
     Wait,
-    /// Nobody is waited for any more.
+    /// Stop waiting for acknowledgements.
     GiveUp,
     Done,
 }
 
-/// One stream.
+/// The state of one stream.
 pub(crate) struct Session {
     types: Types,
     /// The filter kinds that the proxy supports, if it is a native one.
     pub(crate) filters: FilterKinds,
-    /// The last response's number.
+    /// The nonce of the last response.
     nonce: Nonce,
     newest: Edition,
     target: Edition,
-    /// The first response whose answer is waited for: the round's first, or the first since waiting was given up.
+    /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
     awaited: Nonce,
-    /// How long that goes on.
+    /// When that wait times out.
     hold: Option<Instant>,
-    /// What the resources of the round look up and did not get yet.
+    /// The dependencies that the round's resources are still waiting for.
     warming: HashSet<Reference>,
     settled: Generation,
     notices: Vec<Notice>,
 }
 
-/// What an Envoy refused, kept from one stream to the next.
+/// What an Envoy rejected, kept from one stream to the next.
 #[derive(Default)]
 pub(crate) struct Refused {
     pub(crate) quarantined: Vec<(ResourceType, Quarantined)>,
@@ -85,7 +86,7 @@ pub(crate) struct Refused {
 }
 
 impl Session {
-    /// A stream of a proxy that refused something on an earlier one.
+    /// Starts a stream, with what the proxy rejected on earlier ones.
     pub(crate) fn new(engine: Engine, refused: Refused) -> Session {
         let mut types = Types::new(engine);
         for (kind, quarantined) in refused.quarantined {
@@ -106,8 +107,8 @@ impl Session {
         }
     }
 
-    /// What the Envoy refused and still would be sent. A proxy of ours is sent it again: it names what it refuses, and until
-    /// then waits for all that there is.
+    /// What Envoy rejected and is still published. Empty for a native proxy, which must be sent a resource again:
+    /// it waits for every referenced resource until it has accepted or rejected it.
     pub(crate) fn refused(&mut self) -> Refused {
         if self.types.engine() == Engine::Native {
             return Refused::default();
@@ -119,12 +120,12 @@ impl Session {
         Refused { quarantined, tables }
     }
 
-    /// Whether the proxy at the other end can ask for this type.
+    /// Whether this stream's proxy may subscribe to this type.
     pub(crate) fn serves(&self, kind: ResourceType) -> bool {
         kind.engine() == self.types.engine()
     }
 
-    /// Takes a newer snapshot. One for other engines says nothing here: the proxy keeps what it has.
+    /// Records a newer snapshot. One for another engine is ignored, so the proxy keeps its configuration.
     pub(crate) fn publish(&mut self, edition: Edition) {
         if edition.generation <= self.newest.generation || edition.snapshot.is_foreign_to(self.types.engine())
         {
@@ -139,10 +140,10 @@ impl Session {
         }
     }
 
-    /// Takes a request: a change of interest, an answer to a response, or both.
+    /// Handles a request: a subscription change, an ACK or NACK, or both.
     ///
     /// # Errors
-    /// When it subscribes to too much.
+    /// When the proxy subscribes to too many names.
     pub(crate) fn request(
         &mut self,
         kind: ResourceType,
@@ -161,7 +162,7 @@ impl Session {
     fn answer(&mut self, kind: ResourceType, nonce: Nonce, error: Option<&Status>, now: Instant) {
         let subscription = self.types.of(kind);
         let (applied, refusals) = match error {
-            // A proxy of ours takes the rest of a response of which it refuses something.
+            // A native proxy accepts the rest of a response when it rejects some resources.
             Some(error) if kind.engine() == Engine::Native => {
                 subscription.accept_others(nonce, &error.message, now)
             }
@@ -181,7 +182,7 @@ impl Session {
         }
         self.note_dropped(kind);
         if !kind.is_endpoints() {
-            self.hold = None; // who moves on is waited for anew
+            self.hold = None; // progress restarts the timeout
         }
     }
 
@@ -190,12 +191,12 @@ impl Session {
         self.notices.extend(news.map(|(table, dropped)| Notice::Dropped(table, dropped)));
     }
 
-    /// What happened since this was last asked.
+    /// Takes the pending notices.
     pub(crate) fn notices(&mut self) -> impl Iterator<Item = Notice> {
         std::mem::take(&mut self.notices).into_iter()
     }
 
-    /// When to ask for the next response again although nothing came in.
+    /// When to call [`Session::next`] again even without a request.
     pub(crate) fn wake(&mut self) -> Option<Instant> {
         let retries = self.types.each().filter_map(|(_, subscription)| subscription.next_retry());
         retries.chain(self.hold).min()
@@ -204,7 +205,7 @@ impl Session {
     /// The response to send now, if there is one.
     pub(crate) fn next(&mut self, now: Instant) -> Option<DeltaDiscoveryResponse> {
         if self.newest.generation == 0 {
-            return None; // a proxy waits rather than be told that there is nothing
+            return None; // the proxy waits, rather than get an empty configuration
         }
         for (_, subscription) in self.types.each() {
             subscription.retry(now);
@@ -246,18 +247,18 @@ impl Session {
         let nonce = self.nonce + 1;
         let (newest, target, filters) = (&self.newest, &self.target, self.filters);
         let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target, filters));
-        self.note_dropped(kind); // it may have turned out that an Envoy has what is wanted of it
+        self.note_dropped(kind); // the proxy may turn out to have the right variant already
         let batch = batch?;
         self.nonce = nonce;
         if kind.is_endpoints() {
-            self.types.of(kind).acquit_at(now + limits::HOLD); // no round waits for them, so none gives them up
+            self.types.of(kind).acquit_at(now + limits::HOLD); // no round waits for endpoints, so none ends this test
         } else {
-            self.hold = None; // who moves on is waited for anew
+            self.hold = None; // progress restarts the timeout
         }
         for reference in batch.resources.iter().flat_map(|resource| references(kind, resource)) {
             if reference.kind == ResourceType::Endpoints {
-                // An Envoy subscribes to a name once: for another cluster of that name, and for a cluster that has
-                // changed, it waits for endpoints that it has already got.
+                // Envoy subscribes to a name only once, but a new or changed cluster waits for endpoints even if
+                // Envoy already has them.
                 self.types.of(reference.kind).repeat(&reference.name);
             }
             self.warming.insert(reference);
@@ -265,7 +266,7 @@ impl Session {
         Some(response(kind, nonce, self.target.generation, &batch))
     }
 
-    /// Until when what comes next waits for the acknowledgement of one of these types, if it has to.
+    /// The deadline of the wait for ACKs of these types, if any are outstanding.
     fn hold(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
         let Session { types, warming, .. } = self;
         warming.retain(|reference| !types.of(reference.kind).is_answered(&reference.name));
@@ -276,7 +277,7 @@ impl Session {
         awaits.then(|| *self.hold.get_or_insert(now + limits::HOLD))
     }
 
-    /// Whatever has not been answered so far is no longer waited for.
+    /// Stops waiting for the responses sent so far.
     fn await_from_now(&mut self) {
         self.awaited = self.nonce + 1;
         self.hold = None;
@@ -304,7 +305,7 @@ impl Session {
 
 fn find(kind: ResourceType, name: &str, newest: &Edition, target: &Edition, filters: FilterKinds) -> Found {
     let found = match kind {
-        // A cluster of the target may need endpoints that the newest has no more.
+        // A cluster of the target snapshot may need endpoints that the newest one has removed.
         _ if kind.is_endpoints() => newest.get(kind, name).or_else(|| target.get(kind, name)),
         _ => target.get(kind, name),
     };
@@ -331,7 +332,7 @@ fn response(
     }
 }
 
-/// A resource as a response has it.
+/// A resource as it appears in a response.
 pub(crate) fn sent(resource: &Resource) -> Sent {
     Sent {
         name: resource.name.to_string(),

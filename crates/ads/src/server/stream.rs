@@ -1,4 +1,4 @@
-//! One proxy's stream: requests in, responses out, as its [`Session`] says.
+//! The I/O of one proxy's stream, driven by its [`Session`].
 
 use std::future;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::features;
 use crate::recovery::misdirected_table;
 use crate::resource::{Resource, ResourceType};
 
-/// What a stream is answered with.
+/// The sending side of a stream.
 pub(crate) type Responses = mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>;
 
 /// A stream that has been opened.
@@ -32,7 +32,7 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// Serves until the proxy goes, breaks the protocol, or the server closes.
+    /// Serves until the proxy disconnects or violates the protocol, or the server closes.
     pub(crate) async fn run(mut self) {
         let ended = match self.first().await {
             Ok(Some((node, kind, first))) => {
@@ -55,7 +55,7 @@ impl Stream {
         }
     }
 
-    /// The first request, what it is about, and who sends it.
+    /// Reads the first request and authorizes its node.
     async fn first(&mut self) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
         let Some(first) = self.requests.message().await? else { return Ok(None) };
         let node = first.node.as_ref().filter(|node| !node.id.is_empty());
@@ -113,12 +113,12 @@ impl Stream {
     }
 
     fn tell(&self, event: Event) {
-        let _ = self.shared.events.send(event); // whoever has dropped the receiver does not want to know
+        let _ = self.shared.events.send(event); // the owner may have dropped the receiver
     }
 }
 
-/// Envoy serves on by a route table that is removed, for as long as connections of its listener drain: they would reach what
-/// has been guarded or taken away since. So such a table is replaced, by one that sends clients to a new connection.
+/// Envoy keeps using a removed route table while its listener's connections drain, so they could reach routes that
+/// have since been protected or deleted. Instead of being removed, the table is replaced by one that responds 421.
 fn retiring_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
         let retired =

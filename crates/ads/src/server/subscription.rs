@@ -1,4 +1,4 @@
-//! What one Envoy wants of one type, what it was told, and what it said to that.
+//! One proxy's subscription to one type: what it wants, what it was sent, and how it replied.
 
 mod answers;
 mod interest;
@@ -14,27 +14,27 @@ use crate::resource::Resource;
 
 pub(crate) use answers::Quarantined;
 
-/// A response, by its number on the stream.
+/// The sequence number of a response on its stream.
 pub(crate) type Nonce = u64;
 
-/// What there is under a name.
+/// The result of looking up a name.
 pub(crate) enum Found {
-    /// This.
+    /// The resource.
     Is(Arc<Resource>),
-    /// Nothing.
+    /// It does not exist.
     Absent,
-    /// Nothing yet; the next round has it.
+    /// It exists only from the next round on.
     Later,
 }
 
 /// Which changes are to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// What is new or different, and the answer to who asks for what does not exist.
+    /// New and changed resources, and replies to subscriptions for names that do not exist.
     Additions,
-    /// What is no more.
+    /// Removed resources.
     Removals,
-    /// Both, for a type whose removals are part of what makes room for its additions.
+    /// Both, for a type whose additions may depend on its removals.
     Both,
 }
 
@@ -45,24 +45,24 @@ pub(crate) struct Batch {
     pub(crate) removed: Vec<Arc<str>>,
 }
 
-/// More names than one Envoy may subscribe to.
+/// A proxy subscribed to more names than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("more than {} names of one type are subscribed to", limits::NAMES)]
 pub(crate) struct TooManyNames;
 
-/// What an Envoy was told under a name.
+/// What a proxy was sent for one name.
 #[derive(Default)]
 struct Told {
-    /// The version that it has taken.
+    /// The version that it has accepted.
     has: Option<Arc<str>>,
-    /// What it has taken, unless it brought that along from an earlier stream.
+    /// The accepted resource, unless it was accepted on an earlier stream.
     good: Option<Arc<Resource>>,
-    /// What it was sent and has not answered yet: a resource, or that there is none.
+    /// The unacknowledged update: a resource or its removal.
     sent: Option<(Nonce, Option<Arc<Resource>>)>,
 }
 
 impl Told {
-    /// The version that it has, or will have if it takes what it was sent.
+    /// The version that it will have if it accepts what is in flight.
     fn latest(&self) -> Option<&Arc<str>> {
         match &self.sent {
             Some((_, resource)) => resource.as_ref().map(|resource| &resource.version),
@@ -76,20 +76,20 @@ impl Told {
 pub(crate) struct Subscription {
     started: bool,
     wildcard: bool,
-    /// Whether an answer is owed even if there is nothing to say: an Envoy that starts waits for it.
+    /// Whether a response is due even if it is empty, because a starting proxy waits for it.
     owed: bool,
     names: HashSet<Arc<str>>,
-    /// Names that are to be answered although nothing has changed: who subscribes again may have forgotten.
+    /// Names to send even if unchanged, because a proxy that subscribes again may have discarded them.
     asked: HashSet<Arc<str>>,
     told: HashMap<Arc<str>, Told>,
-    /// Names that may have something to be said about.
+    /// Names that may need an update.
     pending: BTreeSet<Arc<str>>,
     unanswered: BTreeMap<Nonce, Vec<Arc<str>>>,
     quarantined: Quarantined,
     suspects: Suspects,
-    /// What the Envoy said of the rules of route tables.
+    /// The search for rejected rules in each route table.
     tables: Tables,
-    /// Tables whose dropped rules are others than before.
+    /// Tables whose dropped rules have changed.
     news: Vec<(Arc<str>, DroppedRulesReport)>,
 }
 
@@ -97,17 +97,17 @@ pub(crate) struct Subscription {
 pub(crate) type Tables = HashMap<Arc<str>, Box<dyn RuleIsolation>>;
 
 impl Subscription {
-    /// Whether the Envoy has subscribed to this type at all.
+    /// Whether the proxy has subscribed to this type at all.
     pub(crate) fn started(&self) -> bool {
         self.started
     }
 
-    /// Says that something may have changed under these names.
+    /// Marks names as possibly changed.
     pub(crate) fn touch(&mut self, names: impl IntoIterator<Item = Arc<str>>) {
         self.pending.extend(names);
     }
 
-    /// Sends a resource once more, if the Envoy subscribes to it.
+    /// Sends a resource again, if the proxy subscribes to it.
     pub(crate) fn repeat(&mut self, name: &str) {
         if let Some(name) = self.names.get(name) {
             self.asked.insert(Arc::clone(name));
@@ -115,22 +115,22 @@ impl Subscription {
         }
     }
 
-    /// What is quarantined, to give to the subscription of the Envoy's next stream.
+    /// The quarantined resources, which carry over to the next stream.
     pub(crate) fn quarantined(&mut self) -> &mut Quarantined {
         &mut self.quarantined
     }
 
-    /// What is known of rules, to give to that as well.
+    /// The state of each route table, which carries over too.
     pub(crate) fn tables(&mut self) -> &mut Tables {
         &mut self.tables
     }
 
-    /// Tables whose dropped rules are others than when this was last asked.
+    /// Takes the tables whose dropped rules have changed.
     pub(crate) fn news(&mut self) -> Vec<(Arc<str>, DroppedRulesReport)> {
         std::mem::take(&mut self.news)
     }
 
-    /// Whether the Envoy subscribes to this name and has been told what there is under it.
+    /// Whether the proxy subscribes to this name and has been sent its current state.
     pub(crate) fn is_answered(&self, name: &str) -> bool {
         (self.wildcard || self.names.contains(name)) && !self.pending.contains(name)
     }

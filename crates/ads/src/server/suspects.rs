@@ -1,4 +1,4 @@
-//! Finding which resource of a refused response was at fault when nobody says: by halves.
+//! Bisects a response whose NACK names no resource.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -6,31 +6,31 @@ use std::time::Instant;
 
 use super::subscription::Nonce;
 
-/// The resources of responses that were refused without a name.
+/// The resources of such responses.
 #[derive(Default)]
 pub(crate) struct Suspects {
-    /// Each is sent alone, one after the other.
+    /// The groups, which are sent one at a time.
     groups: VecDeque<Vec<Arc<str>>>,
-    /// Who is in them.
+    /// The names in all groups.
     names: HashSet<Arc<str>>,
-    /// The response in which a group is on trial.
+    /// The response that is testing a group.
     trial: Option<Nonce>,
-    /// When that ends without a verdict.
+    /// When that test times out.
     until: Option<Instant>,
 }
 
 impl Suspects {
-    /// Whether nobody is suspected any more.
+    /// Whether the bisection is over.
     pub(crate) fn are_none(&self) -> bool {
         self.groups.is_empty() && self.trial.is_none()
     }
 
-    /// Whether a name must not be sent with others.
+    /// Whether a name must be kept out of ordinary responses.
     pub(crate) fn withhold(&self, name: &str) -> bool {
         self.names.contains(name)
     }
 
-    /// Takes those one of whom is at fault.
+    /// Adds names of which at least one is faulty, as two groups.
     pub(crate) fn accuse(&mut self, mut names: Vec<Arc<str>>) {
         if names.is_empty() {
             return;
@@ -44,7 +44,7 @@ impl Suspects {
         }
     }
 
-    /// Who is sent in response `nonce`: nobody while others are on trial.
+    /// The group to test in response `nonce`. `None` while another test is running.
     pub(crate) fn next_group(&mut self, nonce: Nonce) -> Option<Vec<Arc<str>>> {
         if self.trial.is_some() {
             return None;
@@ -57,14 +57,14 @@ impl Suspects {
         Some(group)
     }
 
-    /// Says that a response was answered.
+    /// Records the reply to a response.
     pub(crate) fn answered(&mut self, nonce: Nonce) {
         if self.trial == Some(nonce) {
             self.acquit();
         }
     }
 
-    /// Sets an end to the trial, if there is one that has none.
+    /// Sets a deadline for the current test, unless it has one.
     pub(crate) fn limit(&mut self, until: Instant) {
         self.until = self.trial.and(self.until.or(Some(until)));
     }
@@ -73,7 +73,7 @@ impl Suspects {
         self.until
     }
 
-    /// Ends the trial.
+    /// Ends the current test.
     pub(crate) fn acquit(&mut self) {
         (self.trial, self.until) = (None, None);
     }

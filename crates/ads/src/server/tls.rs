@@ -1,4 +1,4 @@
-//! Connections whose both ends have shown a certificate.
+//! Accepts mutual TLS connections.
 
 use std::io;
 use std::pin::Pin;
@@ -69,7 +69,7 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Accepts connections and shakes hands, with the configuration of the moment, until nobody takes them any more.
+/// Accepts connections and performs their handshakes with the current configuration, until the receiver is dropped.
 pub(crate) async fn accept(
     listener: TcpListener,
     config: watch::Receiver<Arc<ServerConfig>>,

@@ -1,4 +1,4 @@
-//! A peer that sends what it likes.
+//! A raw ADS client that can send any request.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
-/// Longer than anything takes that works.
+/// Longer than any successful operation takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// One stream.
@@ -81,12 +81,12 @@ pub(crate) async fn unix(socket: &Path) -> Channel {
     endpoint().connect_with_connector(tower::service_fn(connect)).await.unwrap()
 }
 
-/// Where there is nobody: the connector knows better.
+/// A placeholder URI. The connector chooses the real address.
 pub(crate) fn endpoint() -> Endpoint {
     Endpoint::from_static("http://portcullis.test")
 }
 
-/// A snapshot of clusters whose names are as long as that.
+/// A snapshot of these clusters, each padded by `filling` bytes.
 pub(crate) fn clusters(names: &[&str], filling: usize) -> Arc<Snapshot> {
     let resource = |name: &&str| {
         let filling = "x".repeat(filling);

@@ -1,4 +1,4 @@
-//! The server and peers that are no Envoy: over its real sockets, on their worst behaviour.
+//! The server on real sockets, with clients other than Envoy.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod client;

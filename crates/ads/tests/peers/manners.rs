@@ -1,4 +1,4 @@
-//! Peers that break the protocol, or do not care.
+//! Clients that violate the protocol or stop reading.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 
 use crate::client::{Client, clusters, first, unix};
 
-/// Larger than what a connection takes that nobody reads.
+/// More than the buffers of a connection that is not being read.
 const LARGE: usize = 8 << 20;
 
 struct Rig {
@@ -38,9 +38,9 @@ fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
     (status.code(), status.message().to_owned())
 }
 
-/// Who speaks the protocol of whole states is told what to change.
+/// The error says which setting to change.
 #[tokio::test]
-async fn state_of_the_world_is_refused() {
+async fn state_of_the_world_is_rejected() {
     let rig = serve();
     let mut service = AggregatedDiscoveryServiceClient::new(unix(&rig.socket).await);
     let asked = service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
@@ -49,9 +49,9 @@ async fn state_of_the_world_is_refused() {
     assert_eq!(answer(asked), (Code::Unimplemented, message));
 }
 
-/// Who does not say who it is, or asks for what there is not, is told so.
+/// A missing node and an unknown type each get their own error.
 #[tokio::test]
-async fn broken_requests_end_a_stream() {
+async fn invalid_requests_end_a_stream() {
     let rig = serve();
     let mut nobody = Client::open(unix(&rig.socket).await, "").await.unwrap();
     let message = "the first request names no node".to_owned();
@@ -65,10 +65,10 @@ async fn broken_requests_end_a_stream() {
     assert_eq!(answer(strange.next().await), (Code::Unimplemented, message));
 }
 
-/// A peer that does not read holds up nobody else. When it reads at last, it gets the response that was under way and then
-/// the newest snapshot, not the hundred between.
+/// When it finally reads, it gets the response that was in flight and then the newest snapshot, not the hundred in
+/// between.
 #[tokio::test]
-async fn who_does_not_read_holds_up_nobody() {
+async fn a_client_that_does_not_read_blocks_no_other() {
     let rig = serve();
     rig.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
     let mut slow = Client::open(unix(&rig.socket).await, "slow").await.unwrap();
@@ -90,9 +90,9 @@ async fn who_does_not_read_holds_up_nobody() {
     assert_eq!(slow.next().await.unwrap().resources[0].name, "name99");
 }
 
-/// Who opens a stream is told about, and who leaves it; a server that closes says so.
+/// A closing server also tells its clients.
 #[tokio::test]
-async fn streams_are_told_about() {
+async fn connects_and_disconnects_are_reported() {
     let mut rig = serve();
     rig.server.publish(Audience::Everyone, Arc::default());
     for name in ["one", "two"] {

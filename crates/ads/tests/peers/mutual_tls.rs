@@ -1,4 +1,4 @@
-//! Over TCP both ends show certificates, and a certificate speaks for its nodes only.
+//! TCP connections use mutual TLS, and a certificate is valid only for its own nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Authority {
     }
 }
 
-/// A connection, if the server takes it.
+/// Connects, if the server accepts the handshake.
 async fn connect(
     address: SocketAddr,
     roots: Arc<RootCertStore>,
@@ -72,7 +72,7 @@ async fn connect(
     endpoint().connect_with_connector(tower::service_fn(connect)).await
 }
 
-/// The name in the first certificate is the node's, roughly: this authoriser looks for its bytes.
+/// A crude authoriser: the leaf certificate must contain the bytes of the node's ID.
 fn by_name() -> Authoriser {
     Arc::new(|peer, node| {
         let Peer::Certified(certificates) = peer else { return false };
@@ -81,10 +81,9 @@ fn by_name() -> Authoriser {
     })
 }
 
-/// A certificate of the right authority speaks for its node and for no other; without one nobody is heard, and after the
-/// authority has changed nobody with the old one.
+/// Clients without a certificate are rejected, and so are those of the old CA after it changes.
 #[tokio::test]
-async fn a_certificate_speaks_for_its_node() {
+async fn a_certificate_authorizes_only_its_own_node() {
     let authority = Authority::new();
     let (server, _events) = Server::new();
     server.publish(Audience::Everyone, Arc::default());

@@ -1,4 +1,4 @@
-//! Ports and listeners, and the model that they make.
+//! Builds ports, listeners and the model.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::routes::{Attached, Routes, of_listeners};
 use super::upstreams::Upstreams;
 use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
 
-/// Makes a model of what has come.
+/// Builds a model from the received resources.
 pub(super) struct Builder<'a> {
     held: &'a Held,
     before: Option<&'a Complete>,
@@ -23,7 +23,7 @@ pub(super) struct Builder<'a> {
     listeners: HashMap<Reference, Arc<Listener>>,
 }
 
-/// What was there before, if it is equal; else the new one.
+/// Reuses the previous allocation if its value is equal.
 pub(super) fn kept<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
     match before {
         Some(before) if **before == new => Arc::clone(before),
@@ -45,7 +45,7 @@ impl<'a> Builder<'a> {
     /// The model.
     ///
     /// # Errors
-    /// With what it lacks.
+    /// When a referenced resource has not arrived.
     pub(super) fn build(mut self) -> Result<Complete, Lacking> {
         self.held.came()?;
         let attached = of_listeners(self.held);
@@ -147,7 +147,7 @@ impl<'a> Builder<'a> {
             ProtocolBody::Udp => ListenerProtocol::Udp(below),
         };
         for collector in body.tuning.collectors(&body.access_logs) {
-            self.upstreams.cluster(collector)?; // what is for one that cannot be spoken to is lost
+            self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
         }
         let access_logs = before.map(|listener| &listener.access_logs);
         let access_logs = access_logs.filter(|before| **before == body.access_logs);
@@ -167,7 +167,7 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// How TLS is ended: not at all without a certificate, nor where nobody could be admitted.
+    /// The TLS settings. `None` if there is no usable certificate, or no usable CA for required client validation.
     fn server(
         &self,
         body: Option<&ServerBody>,

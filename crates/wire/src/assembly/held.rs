@@ -1,4 +1,4 @@
-//! What has come, by type and name.
+//! The decoded resources, by type and name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +11,7 @@ use portcullis_model::{BindAddress, Endpoints, Rule};
 use crate::body::{ClusterBody, ListenerBody, PortBody, Reference, RouteBody, Secret, SecretBody};
 use crate::{cbor, names, unsupported};
 
-/// Everything that has come.
+/// All received resources.
 #[derive(Default)]
 pub(super) struct Held {
     pub(super) ports: Kept<(BindAddress, PortBody)>,
@@ -23,21 +23,21 @@ pub(super) struct Held {
     pub(super) secrets: Kept<Secret>,
 }
 
-/// What has come of one type.
+/// The received resources of one type.
 pub(super) struct Kept<T> {
-    /// Whether anything came, be it that there is nothing.
+    /// Whether any response has arrived, even an empty one.
     came: bool,
     entries: BTreeMap<Reference, Option<T>>,
-    /// What serves on because the version after it was refused. It may refer to what is no more.
+    /// Resources that stay in use because their next version was rejected. They may refer to removed resources.
     outdated: BTreeSet<Reference>,
-    /// What was removed while something outdated may have referred to it: nobody waits for that.
+    /// Resources removed while an outdated one may refer to them. They are not waited for.
     gone: BTreeSet<Reference>,
 }
 
-/// What is not there yet.
+/// Something that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Lacking {
-    /// The first word about a type.
+    /// The first response of a type.
     Type(ResourceType),
     /// A resource that another one refers to.
     Resource(ResourceType, Reference),
@@ -84,7 +84,7 @@ impl Held {
         refused
     }
 
-    /// Whether something serves on though the version after it was refused.
+    /// Whether any resource stays in use although its next version was rejected.
     pub(super) fn is_partly_outdated(&self) -> bool {
         let Held { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
         !(ports.outdated.is_empty()
@@ -96,7 +96,7 @@ impl Held {
             && secrets.outdated.is_empty())
     }
 
-    /// Nobody refers to what is no more.
+    /// Forgets removed resources, once nothing outdated can refer to them.
     fn forget_gone(&mut self) {
         let Held { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
         for gone in [
@@ -112,7 +112,7 @@ impl Held {
         }
     }
 
-    /// Fails with a type of which nothing came.
+    /// Fails with a type for which no response has arrived.
     pub(super) fn came(&self) -> Result<(), Lacking> {
         let came = [
             (ResourceType::NativeSecret, self.secrets.came),
@@ -177,7 +177,7 @@ impl<T: PartialEq> Kept<T> {
 }
 
 impl<T> Kept<T> {
-    /// What has come under a name: nothing if it was refused or is gone, and an error if nothing came.
+    /// The resource with this name. `None` if it was rejected or removed, and an error if it has not arrived.
     pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, Lacking> {
         match self.entries.get(name) {
             Some(entry) => Ok(entry.as_ref()),
@@ -186,12 +186,12 @@ impl<T> Kept<T> {
         }
     }
 
-    /// Everything that was understood, in the order of the names.
+    /// All decoded resources, in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Reference, &T)> {
         self.entries.iter().filter_map(|(name, entry)| Some((name, entry.as_ref()?)))
     }
 
-    /// What has come under names that begin so, what was refused or is gone included.
+    /// The entries whose names have this prefix, with `None` for rejected and removed ones.
     pub(super) fn beginning<'k>(&'k self, with: &'k str) -> impl Iterator<Item = Option<&'k T>> {
         let from = (Bound::Included(with), Bound::Unbounded);
         let there = self.entries.range::<str, _>(from);
@@ -202,7 +202,7 @@ impl<T> Kept<T> {
     }
 }
 
-/// What a body holds, which has to be what it is called.
+/// Checks that a decoded body matches its resource's name.
 fn named<B>(name: &str, read: B, own: impl FnOnce(&B) -> Option<Reference>) -> Result<B, String> {
     match own(&read) {
         Some(own) if *own == *name => Ok(read),

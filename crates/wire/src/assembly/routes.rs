@@ -21,14 +21,14 @@ pub(super) enum Attached {
     Connections(Arc<L4Route>),
 }
 
-/// The routes that listeners take.
+/// Builds the routes that are attached to listeners.
 pub(super) struct Routes<'a> {
     held: &'a Held,
     before: Option<&'a HashMap<Reference, Attached>>,
     attached: HashMap<Reference, Attached>,
 }
 
-/// The routes that name each listener.
+/// The routes attached to each listener.
 pub(super) fn of_listeners(held: &Held) -> HashMap<&str, Vec<&Reference>> {
     let mut attached: HashMap<&str, Vec<&Reference>> = HashMap::new();
     for (name, route) in held.routes.iter() {
@@ -39,7 +39,7 @@ pub(super) fn of_listeners(held: &Held) -> HashMap<&str, Vec<&Reference>> {
     attached
 }
 
-/// What comes of requests that are led to what this proxy does not know how to reach.
+/// The response to requests for a cluster that this proxy cannot use.
 pub(super) fn failure() -> Failure {
     Failure {
         status: 500,
@@ -57,7 +57,7 @@ impl<'a> Routes<'a> {
         self.attached
     }
 
-    /// The route of a name; nothing if it was refused.
+    /// The route with this name. `None` if it was rejected.
     pub(super) fn get(
         &mut self,
         name: &Reference,
@@ -125,7 +125,7 @@ impl Attached {
     }
 }
 
-/// A rule as this proxy can serve it. Who cannot be asked lets nothing pass.
+/// The rule as this proxy can serve it. If the cluster of one of its filters is unusable, it responds 500.
 fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Lacking> {
     let mut all = true;
     for cluster in rule.clusters() {
@@ -145,12 +145,12 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, La
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))
 }
 
-/// Who is asked, and who gets copies.
+/// The clusters that the rule's filters use.
 fn beside(rule: &Rule) -> impl Iterator<Item = &portcullis_model::ClusterKey> {
     rule.mirrors().map(|mirror| &mirror.cluster).chain(rule.auths().map(|auth| &auth.cluster))
 }
 
-/// Backends, of which those fail that this proxy cannot reach.
+/// The backends, with 500 in place of those whose cluster is unusable.
 fn usable(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,

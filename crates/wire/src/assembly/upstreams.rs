@@ -1,4 +1,4 @@
-//! Clusters, their endpoints, and what proves who somebody is.
+//! Builds clusters, endpoints, certificates and CAs.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -14,24 +14,24 @@ use super::held::{Held, Lacking};
 use crate::body::{ClientsBody, Reference, Secret, TrustBody, UpstreamTlsBody};
 use crate::names;
 
-/// The clusters that are led to.
+/// The clusters that the model uses.
 pub(super) struct Upstreams<'a> {
     held: &'a Held,
     before: Option<&'a Model>,
-    /// None where it cannot be spoken to.
+    /// `None` for an unusable cluster.
     clusters: HashMap<ClusterKey, Option<Arc<Cluster>>>,
     endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
     pub(super) asked: Asked,
 }
 
-/// The names that were looked up for a model, be it in vain: what has another name is nothing to it.
+/// The names that building a model looked up, successfully or not. Changes to other names do not affect it.
 #[derive(Default)]
 pub(super) struct Asked {
     pub(super) clusters: HashSet<String>,
     pub(super) endpoints: HashSet<Reference>,
 }
 
-/// All clusters, and where they are.
+/// All used clusters and their endpoints.
 type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endpoints>>);
 
 impl<'a> Upstreams<'a> {
@@ -45,13 +45,13 @@ impl<'a> Upstreams<'a> {
         }
     }
 
-    /// Those that something led to.
+    /// Takes the clusters and endpoints that were used.
     pub(super) fn used(&mut self) -> Used {
         let clusters = self.clusters.drain().filter_map(|(key, cluster)| Some((key, cluster?)));
         (clusters.collect(), std::mem::take(&mut self.endpoints))
     }
 
-    /// A cluster; nothing if it cannot be spoken to.
+    /// A cluster. `None` if it is unusable.
     pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Lacking> {
         if !self.clusters.contains_key(key) {
             let name = key.to_string();
@@ -80,7 +80,7 @@ impl<'a> Upstreams<'a> {
         Ok(Some(kept(before, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
     }
 
-    /// Takes down where a cluster is. What was refused is nowhere.
+    /// Records a cluster's endpoints as used. Rejected ones count as empty.
     fn lead_to(&mut self, key: &EndpointsKey) -> Result<(), Lacking> {
         if !self.endpoints.contains_key(key) {
             let name = names::endpoints(key);
@@ -93,7 +93,7 @@ impl<'a> Upstreams<'a> {
         Ok(())
     }
 
-    /// How TLS is spoken; nothing if it cannot be as it should.
+    /// A cluster's TLS settings. `None` if its CAs or client certificate are unusable.
     fn tls(
         &self,
         body: &UpstreamTlsBody,
@@ -127,7 +127,7 @@ impl<'a> Upstreams<'a> {
         Ok(Some(kept(before, tls)))
     }
 
-    /// Whom a listener lets in; nothing if nobody can be.
+    /// A listener's client validation. `None` if none of its CAs is usable.
     pub(super) fn clients(
         &self,
         body: &ClientsBody,
@@ -146,7 +146,7 @@ impl<'a> Upstreams<'a> {
         })
     }
 
-    /// The authorities of these names; nothing if none of them is understood.
+    /// The CA bundles with these names. `None` if none could be decoded.
     fn authorities(
         &self,
         names: &[Reference],
@@ -167,7 +167,7 @@ impl<'a> Upstreams<'a> {
     }
 }
 
-/// Moves a model's endpoints to where they have come to be.
+/// Updates a model's endpoints to the latest received ones.
 pub(super) fn move_endpoints(model: &mut Arc<Model>, held: &Held) {
     let moved = |(key, before): (&EndpointsKey, &Arc<Endpoints>)| {
         let now = held.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;

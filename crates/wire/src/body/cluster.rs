@@ -1,4 +1,4 @@
-//! How a backend is spoken to.
+//! The body of a cluster.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Reference;
 use crate::names;
 
-/// A backend as it is spoken to. Its endpoints are what its key names.
+/// A cluster. Its key names its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterBody {
@@ -32,7 +32,7 @@ pub(crate) struct UpstreamTlsBody {
     /// With the listeners' defaults applied, like `alpn`: proxies of the first release know no such defaults.
     options: TlsOptions,
     alpn: Option<Vec<Alpn>>,
-    /// The same two without the defaults, if that is a difference.
+    /// The same two without the defaults, if they differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     own: Option<(TlsOptions, Option<Vec<Alpn>>)>,
     #[serde(default)]
@@ -43,7 +43,7 @@ pub(crate) struct UpstreamTlsBody {
 /// The distinct TLS defaults of a model's listeners. The listeners of a fleet normally all have the same.
 pub(crate) type ListenerDefaults = Vec<Option<Arc<BackendTlsDefaults>>>;
 
-/// Whom its certificate must come from.
+/// The CAs that the backend's certificate is verified against.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum TrustBody {
@@ -96,7 +96,8 @@ impl UpstreamTlsBody {
     }
 }
 
-/// What both allow. If a list ends up empty the handshake fails; of versions that exclude each other the higher is used.
+/// The options that both allow. If a list ends up empty, handshakes fail. If the version ranges are disjoint, the
+/// higher one is used.
 fn strictest(mut one: TlsOptions, other: &TlsOptions) -> TlsOptions {
     one.min_version = one.min_version.max(other.min_version);
     one.max_version = one.max_version.min(other.max_version).max(one.min_version);

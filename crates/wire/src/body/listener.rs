@@ -30,7 +30,7 @@ pub(crate) struct ListenerBody {
     pub(crate) tuning: Arc<Tuning>,
 }
 
-/// What it speaks. Without a way to end TLS its handshakes fail.
+/// A listener's protocol. Without TLS settings, its handshakes fail.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ProtocolBody {
@@ -43,7 +43,7 @@ pub(crate) enum ProtocolBody {
     Udp,
 }
 
-/// How it ends TLS.
+/// A listener's TLS termination settings.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ServerBody {
@@ -52,7 +52,7 @@ pub(crate) struct ServerBody {
     pub(crate) clients: Option<ClientsBody>,
 }
 
-/// Whom it lets in.
+/// A listener's client certificate validation.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClientsBody {

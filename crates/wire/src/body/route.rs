@@ -8,7 +8,7 @@ use super::Reference;
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RouteBody {
-    /// Which listeners take it. One that is not there takes nothing.
+    /// The listeners that it is attached to. Those that do not exist are ignored.
     pub(crate) listeners: Vec<Reference>,
     pub(crate) origin: Origin,
     pub(crate) age: Age,
@@ -16,15 +16,16 @@ pub(crate) struct RouteBody {
     pub(crate) carries: Carries,
 }
 
-/// What it carries.
+/// The kind of traffic that a route handles.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Carries {
-    /// Requests, by this many rules. Each names the route; a further one, which is about to go or has come first, holds too.
+    /// HTTP requests, with this many rules. Each rule names its route. An extra rule, which is about to be removed
+    /// or arrived early, is served too.
     Requests(usize),
     /// gRPC calls, likewise.
     Calls(usize),
-    /// Connections or datagrams.
+    /// L4 connections or datagrams.
     Connections(Vec<WeightedBackend>),
 }
 

@@ -1,4 +1,4 @@
-//! Certificates with their keys, and authorities.
+//! Certificates with their keys, and CA bundles.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cbor::Bytes;
 
-/// What others are told in confidence.
+/// The body of a secret.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum SecretBody {
@@ -29,7 +29,7 @@ pub(crate) struct CertificateBody {
     staple: Option<Bytes>,
 }
 
-/// A key by its form.
+/// A private key, by its encoding.
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum KeyBody {
@@ -45,7 +45,7 @@ pub(crate) struct AuthoritiesBody {
     certificates: Vec<Bytes>,
 }
 
-/// What a body comes to.
+/// A decoded and validated secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Secret {
     Certificate(Arc<Certificate>),
@@ -53,7 +53,7 @@ pub(crate) enum Secret {
 }
 
 impl SecretBody {
-    /// Nothing of a key of a form that has no name here.
+    /// `None` if the key has an encoding that this format lacks.
     pub(crate) fn certificate(certificate: &Certificate) -> Option<SecretBody> {
         let private = certificate.private_key();
         let bytes = Bytes(private.secret_der().to_vec());
@@ -79,7 +79,7 @@ impl SecretBody {
         })
     }
 
-    /// What it comes to, checked as if it were new.
+    /// Parses and validates the body as untrusted input.
     pub(crate) fn read(self) -> Result<Secret, String> {
         match self {
             SecretBody::Certificate(body) => body.read().map(Arc::new).map(Secret::Certificate),
@@ -111,7 +111,7 @@ fn ders(bytes: Vec<Bytes>) -> Vec<CertificateDer<'static>> {
 }
 
 impl Secret {
-    /// The object that it is of.
+    /// The object that it came from.
     pub(crate) fn origin(&self) -> &Origin {
         match self {
             Secret::Certificate(certificate) => certificate.origin(),

@@ -1,4 +1,4 @@
-//! A proxy of the first release knows no TLS defaults of listeners: it finds them applied to the cluster.
+//! Proxies of the first release do not know listeners' TLS defaults, so these are applied to the cluster.
 
 use portcullis_model::{
     Alpn, BackendTlsDefaults, Curve, Hostname, InheritedTls, TlsOptions, TlsVersion, Trust, UpstreamName,

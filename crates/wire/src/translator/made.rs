@@ -1,10 +1,10 @@
-//! What a resource was made from, so that it is not made again from the same.
+//! A cached resource with its input, so that it is not encoded again.
 
 use std::sync::Arc;
 
 use portcullis_ads::Resource;
 
-/// A resource as it was made, and from what.
+/// An encoded resource and what it was built from.
 pub(super) struct Made<S, B> {
     pub(super) source: Arc<S>,
     body: B,
@@ -12,7 +12,7 @@ pub(super) struct Made<S, B> {
 }
 
 impl<S, B: PartialEq> Made<S, B> {
-    /// The one that is known, if what it holds is the same; else another.
+    /// Reuses `known` if its body is unchanged, and otherwise encodes a new one.
     pub(super) fn anew(
         known: Option<Made<S, B>>,
         source: &Arc<S>,

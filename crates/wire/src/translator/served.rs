@@ -13,18 +13,18 @@ use crate::body::{ListenerBody, PortBody, Reference};
 use crate::{cbor, names, unsupported};
 use route::{Carried, MadeRoute};
 
-/// What answers.
+/// The cached ports, listeners and routes.
 #[derive(Default)]
 pub(super) struct Served {
     ports: BTreeMap<BindAddress, Made<Port, PortBody>>,
     listeners: BTreeMap<ListenerId, Made<Listener, ListenerBody>>,
     routes: BTreeMap<Reference, MadeRoute>,
-    /// Where it leads.
+    /// The clusters that they use.
     clusters: BTreeSet<ClusterKey>,
 }
 
 impl Served {
-    /// What answers by a model, as far as it is the same as it was made before.
+    /// Updates the cache for a model, reusing what is unchanged.
     pub(super) fn renewed(mut self, model: &Model) -> Served {
         let mut listeners = BTreeMap::new();
         for listener in model.ports.values().flat_map(|port| &port.listeners) {
@@ -85,8 +85,8 @@ fn encoded(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
     cbor::resource_with_filters(kind, name, Arc::new(body.clone()), origins, unsupported::downgrade_listener)
 }
 
-/// The routes of these listeners. One object may have several forms: what a Gateway must not reach fails in its listeners'
-/// alone. Most have one, which all listeners share.
+/// The routes of these listeners. One object may have several variants, because a backend that one Gateway must not
+/// reach fails only on its listeners. Most have one, which all listeners share.
 fn routes(
     listeners: &BTreeMap<ListenerId, Made<Listener, ListenerBody>>,
     mut known: BTreeMap<Reference, MadeRoute>,

@@ -1,4 +1,4 @@
-//! What a proxy does not know: of a neighbouring release, or broken.
+//! Resources that a proxy cannot decode, because they are corrupt or from a neighbouring release.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,13 +20,13 @@ fn bytes(value: &Value) -> Vec<u8> {
     bytes
 }
 
-/// The fields of a body; of a secret, those of what it is.
+/// The fields of a body. For a secret, those of its enum variant.
 fn fields(value: &mut Value, kind: ResourceType) -> &mut Vec<(Value, Value)> {
     let Value::Map(fields) = value else { panic!("{value:?}") };
     if kind == ResourceType::NativeSecret { fields[0].1.as_map_mut().unwrap() } else { fields }
 }
 
-/// Puts something in the place of a resource's field.
+/// Replaces one field of a resource.
 fn with_field(resource: &Received, kind: ResourceType, field: &str, put: Value) -> Received {
     let mut body = value(&resource.body);
     let fields = fields(&mut body, kind);
@@ -55,10 +55,9 @@ fn fields_of_a_later_release_are_ignored() {
     }
 }
 
-/// A rule that does something that this release does not know is refused alone: what it was serves on, and the rest of the
-/// response is taken.
+/// Its previous version stays in use, and the rest of the response is accepted.
 #[test]
-fn a_rule_that_is_not_understood_is_refused_alone() {
+fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
     let model = example("quickstart");
     let resources = written(&model);
     let mut assembly = assembly(&resources);
@@ -74,9 +73,9 @@ fn a_rule_that_is_not_understood_is_refused_alone() {
     assert_eq!(refusal(&refused), format!("Error in resource(s) {}: {}", refused[0].name, refused[0].why));
 }
 
-/// What was never understood harms itself: everything else serves, and nothing waits for it.
+/// Everything else is served, and nothing waits for it.
 #[test]
-fn what_was_never_understood_harms_itself_alone() {
+fn a_resource_that_was_never_valid_affects_only_itself() {
     for kind in ResourceType::NATIVE {
         for (name, model) in examples() {
             let mut resources = written(&model);
@@ -106,9 +105,9 @@ fn targets(model: &Model) -> Vec<Target> {
     backends.flatten().map(|backend| backend.target.clone()).collect()
 }
 
-/// Who is led to a cluster that is not understood gets 500, and what is led elsewhere is as it was.
+/// Other backends are unaffected.
 #[test]
-fn what_leads_to_a_cluster_that_is_not_understood_fails() {
+fn requests_to_an_undecodable_cluster_get_500() {
     let model = example("quickstart");
     let mut resources = written(&model);
     let cluster = of(&resources, ResourceType::NativeCluster).name.clone();
@@ -137,9 +136,9 @@ fn what_leads_to_a_cluster_that_is_not_understood_fails() {
     assert!(Arc::ptr_eq(&came, &again));
 }
 
-/// No body makes anything but a refusal, whatever is cut off or put in.
+/// Covers every truncation, trailing bytes and a wrong name.
 #[test]
-fn a_broken_body_is_refused() {
+fn a_corrupt_body_is_rejected() {
     let resources = written(&example("certificates.yaml"));
     for (kind, resource) in &resources {
         for end in 0..resource.body.len() {
@@ -159,7 +158,7 @@ fn a_broken_body_is_refused() {
     }
 }
 
-/// Endpoints move while another change is half there; nothing else does.
+/// Only endpoints are updated while another change is incomplete.
 #[test]
 fn endpoints_wait_for_nothing() {
     let model = example("quickstart");
@@ -180,10 +179,10 @@ fn endpoints_wait_for_nothing() {
     assert_eq!(after.ports, before.ports);
 }
 
-/// What serves on because the version after it was refused may refer to what its controller has taken away since. It harms
-/// itself alone then, and everything else changes on.
+/// A resource whose next version was rejected may refer to one that the controller has since removed. Other updates
+/// must still apply.
 #[test]
-fn nobody_waits_for_what_is_gone() {
+fn an_outdated_resource_does_not_wait_for_a_removed_one() {
     for name in ["quickstart", "certificates.yaml"] {
         let resources = written(&example(name));
         for (kind, outdated) in &resources {
@@ -201,9 +200,8 @@ fn nobody_waits_for_what_is_gone() {
     }
 }
 
-/// Once nothing is outdated, who refers to what is gone waits for it, as for anything that is on its way.
 #[test]
-fn what_is_gone_is_waited_for_by_who_is_not_outdated() {
+fn a_removed_resource_is_awaited_again_once_nothing_is_outdated() {
     let resources = written(&example("quickstart"));
     let mut assembly = assembly(&resources);
     let (rule, cluster) =

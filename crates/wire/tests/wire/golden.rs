@@ -1,5 +1,5 @@
-//! Neighbouring releases understand each other. `golden/RELEASE.cbor` is what that release wrote of the examples that it had:
-//! of each its name, its resources, and the model as it is shown.
+//! Neighbouring releases are compatible. `golden/RELEASE.cbor` holds, for each example of that release, its name,
+//! its resources and its model as JSON.
 //!
 //! `GOLDEN=write cargo test -p portcullis-wire --test wire golden` writes the file of this release, while that is being made.
 
@@ -14,7 +14,7 @@ use super::models::{Typed, assembly, examples, written};
 #[derive(Deserialize, Serialize)]
 struct Golden {
     example: String,
-    /// By the type's URL and the name.
+    /// The type URL, name and body of each resource.
     resources: Vec<(String, String, Value)>,
     shown: String,
 }
@@ -50,7 +50,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
 }
 
-/// The file of every release so far, this one's too.
+/// The golden files of all releases, including this one.
 fn releases() -> Vec<(String, Vec<Golden>)> {
     if std::env::var("GOLDEN").is_ok_and(|word| word == "write") {
         let mut bytes = Vec::new();
@@ -76,7 +76,7 @@ fn typed(golden: &Golden) -> Vec<Typed> {
     golden.resources.iter().map(typed).collect()
 }
 
-/// Whether who understands the new understands the old: no field is gone, and no value is another.
+/// Whether `new` has every field of `old`, with the same value.
 fn has_all_of(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::Map(new), Value::Map(old)) => old
@@ -89,9 +89,8 @@ fn has_all_of(new: &Value, old: &Value) -> bool {
     }
 }
 
-/// A proxy of this release takes from a controller of that one what it meant.
 #[test]
-fn what_earlier_releases_wrote_means_what_it_did() {
+fn this_proxy_decodes_the_resources_of_earlier_controllers() {
     for (release, all) in releases() {
         for golden in all {
             let came = assembly(&typed(&golden)).model().unwrap();
@@ -101,9 +100,8 @@ fn what_earlier_releases_wrote_means_what_it_did() {
     }
 }
 
-/// A proxy of that release takes from a controller of this one what it knows.
 #[test]
-fn earlier_releases_find_what_they_know() {
+fn earlier_proxies_find_every_field_that_they_know() {
     for (release, all) in releases() {
         for golden in all {
             let came = assembly(&typed(&golden)).model().unwrap();

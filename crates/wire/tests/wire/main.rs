@@ -1,4 +1,4 @@
-//! Models on their way to proxies of ours and back: whole, in parts, in any order, and between releases.
+//! Round trips of models through the wire format: complete, partial, in any order, and between releases.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! The models that the examples come to, and the resources that they are written as.
+//! The models of the examples, and their encoded resources.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ fn of(path: PathBuf) -> Arc<Model> {
     resolve(&store, &Engine::native_from_files().assuming_bound()).model
 }
 
-/// What a model is written as, in the order of types.
+/// A model's encoded resources, ordered by type.
 pub(crate) fn written(model: &Arc<Model>) -> Vec<Typed> {
     all(NativeTranslator::new().update(model))
 }
@@ -44,7 +44,7 @@ pub(crate) fn all(snapshot: &Snapshot) -> Vec<Typed> {
     ResourceType::NATIVE.into_iter().flat_map(typed).collect()
 }
 
-/// An assembly that has got everything, by one response a type.
+/// An assembly that has received these resources, in one response per type.
 pub(crate) fn assembly(resources: &[Typed]) -> Assembly {
     let mut assembly = Assembly::new();
     for kind in ResourceType::NATIVE {
@@ -54,7 +54,7 @@ pub(crate) fn assembly(resources: &[Typed]) -> Assembly {
     assembly
 }
 
-/// The clusters that a model leads to.
+/// The clusters that a model uses.
 pub(crate) fn led_to(model: &Model) -> Vec<&ClusterKey> {
     let listeners = || model.ports.values().flat_map(|port| &port.listeners);
     let routes = listeners().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
@@ -64,7 +64,7 @@ pub(crate) fn led_to(model: &Model) -> Vec<&ClusterKey> {
     rules.chain(below).chain(listeners().flat_map(|listener| listener.filters.clusters())).collect()
 }
 
-/// Whether everything that a model leads to is there.
+/// Whether a model has every cluster that it uses, with endpoints.
 pub(crate) fn is_whole(model: &Model) -> bool {
     led_to(model)
         .into_iter()

@@ -1,4 +1,4 @@
-//! Whatever comes first, and however much at once, a model is whole or is not there.
+//! In any order of arrival, a model is either complete or absent.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -14,7 +14,7 @@ static MODELS: LazyLock<Vec<(Arc<Model>, Vec<Typed>)>> = LazyLock::new(|| {
     examples().into_iter().map(|(_, model)| (Arc::clone(&model), written(&model))).collect()
 });
 
-/// What brings a proxy from one set of resources to another: each is one of these.
+/// One addition, update or removal of a resource.
 type Change = (ResourceType, String, Option<Received>);
 
 fn changes(from: &[Typed], to: &[Typed]) -> Vec<Change> {
@@ -31,9 +31,9 @@ fn changes(from: &[Typed], to: &[Typed]) -> Vec<Change> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
-    /// From nothing to one example, and from that to another: all changes in any order, as many at once as may be.
+    /// Goes from nothing to one example and on to another, with the changes shuffled and batched.
     #[test]
-    fn no_model_refers_to_what_is_not_there(
+    fn no_model_has_a_dangling_reference(
         one in any::<prop::sample::Index>(),
         other in any::<prop::sample::Index>(),
         orders in prop::collection::vec(any::<u64>(), 2),
@@ -44,7 +44,7 @@ proptest! {
         let mut had: &[Typed] = &[];
         for (goal, order) in [one.get(models), other.get(models)].into_iter().zip(orders) {
             let mut changes = changes(had, &goal.1);
-            // A shuffle that follows from the number.
+            // A deterministic shuffle, seeded by `order`.
             changes.sort_by_key(|(kind, name, _)| {
                 name.bytes().fold(order ^ *kind as u64, |mixed, byte| {
                     (mixed ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3).rotate_left(17)
@@ -62,7 +62,7 @@ proptest! {
                     prop_assert!(is_whole(&model));
                 }
             }
-            // Also what there is nothing of was told by now.
+            // By now every type has had a response, even the empty ones.
             let model = assembly.model();
             prop_assert!(model.is_some(), "lacks {:?}", assembly.awaits());
             prop_assert_eq!(&model.unwrap().ports, &goal.0.ports);
@@ -70,9 +70,10 @@ proptest! {
         }
     }
 
-    /// Backends come, move, go and are not understood. The oracle is made anew each time, by a word about ports.
+    /// Clusters and endpoints are added, changed, removed and corrupted. An empty port update forces the oracle to
+    /// rebuild.
     #[test]
-    fn a_model_that_follows_backends_is_the_one_that_would_be_made_anew(
+    fn incremental_backend_updates_equal_a_rebuild(
         one in any::<prop::sample::Index>(),
         other in any::<prop::sample::Index>(),
         steps in prop::collection::vec((any::<prop::sample::Index>(), 0..8_u8), 1..20),
@@ -112,7 +113,7 @@ proptest! {
     }
 }
 
-/// Before every type has come, be it with nothing, there is no model: what is not yet known to be nothing may be something.
+/// Even for empty types: until their response arrives, they may have resources.
 #[test]
 fn a_first_model_waits_for_every_type() {
     let (model, resources) = &MODELS[0];

@@ -1,4 +1,4 @@
-//! What is sent whole comes whole.
+//! A model survives encoding and decoding.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use portcullis_wire::{Assembly, NativeTranslator};
 
 use super::models::{all, assembly, example, examples, is_whole, led_to, written};
 
-/// Certificates with their keys, by the object that they are of.
+/// The private keys of all certificates, by source object.
 fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let served = listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
@@ -22,7 +22,7 @@ fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[test]
-fn every_example_comes_as_it_was() {
+fn every_example_round_trips() {
     let mut with_keys = 0;
     for (name, model) in examples() {
         let mut assembly = assembly(&written(&model));
@@ -39,9 +39,9 @@ fn every_example_comes_as_it_was() {
     assert!(with_keys > 0, "no example has a certificate");
 }
 
-/// What is written follows from the model alone.
+/// The encoding depends only on the model.
 #[test]
-fn what_came_is_written_as_it_was() {
+fn a_decoded_model_encodes_to_the_same_resources() {
     for (name, model) in examples() {
         let sent = written(&model);
         let came = assembly(&sent).model().unwrap();
@@ -49,9 +49,9 @@ fn what_came_is_written_as_it_was() {
     }
 }
 
-/// Keys are in secrets and nowhere else, in no form that a search would find.
+/// Neither as DER, as PEM, nor in `Debug` output.
 #[test]
-fn keys_are_in_secrets_alone() {
+fn private_keys_appear_only_in_secrets() {
     let contains = |body: &[u8], part: &[u8]| body.windows(part.len()).any(|window| window == part);
     let mut found = 0;
     for (name, model) in examples() {
@@ -68,9 +68,9 @@ fn keys_are_in_secrets_alone() {
     assert!(found > 0, "no secret has its key");
 }
 
-/// After a change of one rule everything else is the same allocation: engines find by that what to build anew.
+/// Engines compare allocations to find what to rebuild.
 #[test]
-fn what_did_not_change_stays_where_it_is() {
+fn unchanged_parts_keep_their_allocation() {
     let mut model = Model::clone(&example("quickstart"));
     let (mut translator, mut assembly) = (NativeTranslator::new(), Assembly::new());
     let mut send = |model: &Model| {

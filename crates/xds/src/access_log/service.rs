@@ -16,7 +16,7 @@ use crate::routes::Upstreams;
 use crate::telemetry::grpc;
 use crate::values::any;
 
-/// What tells a service of these; nothing if it is not told of them.
+/// The logger for a service. `None` if the service does not receive this kind of entry.
 pub(super) fn teller(
     service: &LogService,
     telling: Telling,

@@ -1,4 +1,4 @@
-//! Files with access logs as they are encoded.
+//! File access logs with a deterministic encoding.
 //!
 //! These are the messages `FileAccessLog`, `SubstitutionFormatString` and `google.protobuf.Struct`, with the fields that we
 //! set and their numbers. The map is sorted, so that equal formats have equal bytes; that of the generated type is not.
@@ -39,7 +39,7 @@ struct Fields {
     fields: BTreeMap<String, Value>,
 }
 
-/// What appends lines to a file.
+/// A logger that appends to a file.
 pub(super) fn file(path: &Arc<str>, format: &LogFormat) -> FileLog {
     let format = match format {
         LogFormat::Text(line) => Format { json: None, text: Some(text(line.as_str().to_owned())) },

@@ -1,12 +1,11 @@
-//! Messages that are packed into others (`google.protobuf.Any`), of extensions that only Envoy knows: they go through whole,
-//! as texts.
+//! Passes `google.protobuf.Any` values through as opaque strings, because only Envoy may know their extensions.
 
 use serde_json::{Value, json};
 
-/// The message that holds a text.
+/// The type that wraps such a string.
 const TEXT: &str = "type.googleapis.com/google.protobuf.StringValue";
 
-/// Puts a text in the place of every packed message.
+/// Replaces every `Any` with a string.
 pub(super) fn hide(json: &mut Value) {
     if json.get("@type").is_some() {
         *json = json!({ "@type": TEXT, "value": json.to_string() });
@@ -15,7 +14,7 @@ pub(super) fn hide(json: &mut Value) {
     }
 }
 
-/// Puts them back.
+/// Restores them.
 pub(super) fn show(json: &mut Value) {
     if json.get("@type").and_then(Value::as_str) == Some(TEXT) {
         let text = json.get("value").and_then(Value::as_str).unwrap_or_default();

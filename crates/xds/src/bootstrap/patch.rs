@@ -1,4 +1,4 @@
-//! JSON Patch (RFC 6902), at places that a JSONPath (RFC 9535) may find.
+//! JSON Patch (RFC 6902), with optional JSONPath (RFC 9535) targets.
 
 use serde_json::{Map, Value, json};
 use serde_json_path::JsonPath;
@@ -10,17 +10,17 @@ use super::BootstrapError;
 pub struct PatchOperation {
     /// `add`, `remove`, `replace`, `move`, `copy` or `test`.
     pub op: String,
-    /// Where, as JSON Pointer; below what `json_path` finds, if there is one.
+    /// The target as a JSON Pointer, relative to the matches of `json_path` if that is set.
     pub path: Option<String>,
-    /// Where, as JSONPath.
+    /// The targets as a JSONPath.
     pub json_path: Option<String>,
-    /// Where from, for `move` and `copy`.
+    /// The source, for `move` and `copy`.
     pub from: Option<String>,
     /// The value, for `add`, `replace` and `test`.
     pub value: Option<Value>,
 }
 
-/// Has operations happen, one after the other.
+/// Applies operations in order.
 pub(super) fn apply(document: &mut Value, operations: &[PatchOperation]) -> Result<(), BootstrapError> {
     for (index, operation) in operations.iter().enumerate() {
         one(document, operation).map_err(|cause| BootstrapError::Patch { index, cause })?;
@@ -41,7 +41,7 @@ fn one(document: &mut Value, operation: &PatchOperation) -> Result<(), String> {
     Ok(())
 }
 
-/// The places of an operation, the last first: removing one must not move those that are left.
+/// The targets of an operation in reverse order, so that removing one does not shift the others.
 fn places(document: &Value, operation: &PatchOperation) -> Result<Vec<String>, String> {
     let below = operation.path.as_deref().unwrap_or_default();
     let Some(expression) = &operation.json_path else { return Ok(vec![below.to_owned()]) };

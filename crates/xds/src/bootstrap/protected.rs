@@ -1,8 +1,8 @@
-//! What ties an Envoy to its controller.
+//! The parts of a bootstrap that connect Envoy to its controller.
 
 use serde_json::{Map, Value};
 
-/// What of a bootstrap that was changed is not the user's to change, if anything.
+/// Fails with the name of a protected part that was changed.
 pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
     for field in ["node", "admin"] {
         if before.get(field) != after.get(field) {
@@ -22,7 +22,7 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// What is discovered and how, but for how long Envoy waits for the first.
+/// The dynamic resources, without their initial fetch timeouts.
 fn discovered(bootstrap: &Value) -> Option<Map<String, Value>> {
     let mut resources = bootstrap.get("dynamic_resources")?.as_object()?.clone();
     for source in ["cds_config", "lds_config"] {
@@ -33,13 +33,13 @@ fn discovered(bootstrap: &Value) -> Option<Map<String, Value>> {
     Some(resources)
 }
 
-/// The clusters in which the controller is.
+/// The names of the controller's clusters.
 fn controllers(bootstrap: &Value) -> impl Iterator<Item = &str> {
     let services = bootstrap.pointer("/dynamic_resources/ads_config/grpc_services").and_then(Value::as_array);
     services.into_iter().flatten().filter_map(|service| service.pointer("/envoy_grpc/cluster_name")?.as_str())
 }
 
-/// The cluster of a name, if there is exactly one.
+/// The cluster with this name, if there is exactly one.
 fn cluster<'b>(bootstrap: &'b Value, name: &str) -> Option<&'b Value> {
     let clusters = bootstrap.pointer("/static_resources/clusters")?.as_array()?;
     let mut named =

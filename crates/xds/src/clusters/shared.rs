@@ -1,4 +1,5 @@
-//! One cluster for the backends of a UDPRoute: Envoy sends datagrams to clusters, and shares are among a cluster's localities.
+//! One cluster for all backends of a UDPRoute. Envoy's UDP proxy has no weighted clusters, so each backend is a
+//! weighted locality.
 
 use std::sync::Arc;
 
@@ -15,8 +16,7 @@ use super::{CONNECT_TIMEOUT, base, inline};
 use crate::endpoints;
 use crate::values::{encode, number};
 
-/// The cluster of a route's backends, each of which is a locality with its weight. The share of a backend that cannot be
-/// used is dropped: its one endpoint is a port at which nobody listens.
+/// The cluster of a route's backends. An invalid backend's share is dropped, by sending it to a closed port.
 pub(crate) fn resource(
     name: Arc<str>,
     route: &Origin,

@@ -1,8 +1,8 @@
-//! CORS, by routes rather than by Envoy's filter, which neither echoes what is asked for nor answers for the method that a
-//! preflight request asks about.
+//! CORS, implemented with routes. Envoy's CORS filter neither echoes requested methods and headers, nor matches a
+//! preflight by the method that it announces.
 //!
-//! A match of a rule with CORS becomes: routes that answer preflight requests, of origins that may and of others, which come
-//! before everything else of the virtual host; and the rule's own routes, first for origins that may and then for all others.
+//! Each match of a rule with CORS becomes preflight routes, which precede all others of the virtual host, and the
+//! rule's own routes. Both exist twice: for allowed origins, and for all others.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::values::{exact, matcher, regex};
 const ORIGIN: &str = "origin";
 const ASKED_METHOD: &str = "access-control-request-method";
 const ASKED_HEADERS: &str = "access-control-request-headers";
-/// What the gateway decides, and no backend.
+/// The headers that the gateway sets, overriding the backend's.
 const DECIDED: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
@@ -32,7 +32,7 @@ impl Translate for &Cors {
     }
 }
 
-/// The routes that answer preflight requests for a match.
+/// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
     let allowed = allowed(cors);
     let answering = announcing(matched).into_iter().map(|matched| Route {
@@ -49,7 +49,7 @@ pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
     both.collect()
 }
 
-/// A rule's own routes, first for origins that may and then for all others.
+/// A rule's own routes, first for allowed origins and then for all others.
 fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     let allowed = allowed(cors);
     let admitted = plain.clone().into_iter().map(|route| told(cors, narrowed(decided(route), &allowed)));
@@ -57,7 +57,7 @@ fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     admitted.chain(others).map(for_refusals_too).collect()
 }
 
-/// Leaves the changes of answers to the filter for that, where the route has it.
+/// Moves the response header changes to the filter that also covers denials, if the route has it.
 fn for_refusals_too(mut route: Route) -> Route {
     if let Some(switch) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
@@ -66,7 +66,7 @@ fn for_refusals_too(mut route: Route) -> Route {
     route
 }
 
-/// The preflight requests for what a match takes: headers that it asks for are announced, or there already.
+/// Matches the preflights for a match. Its required headers may be announced or present.
 pub(crate) fn announcing(matched: &Match) -> Vec<RouteMatch> {
     let announcement = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
     let names = matched.headers.iter().map(|wanted| announced(&wanted.name));
@@ -102,7 +102,7 @@ fn present(name: &str) -> HeaderMatcher {
     }
 }
 
-/// The origins that may. None of several fields is one: joined, they match nothing.
+/// Matches an allowed Origin. Repeated Origin headers are joined with commas and never match.
 fn allowed(cors: &Cors) -> HeaderMatcher {
     let expression = match &cors.origins {
         Origins::Any => "[^,]*".to_owned(),
@@ -111,7 +111,7 @@ fn allowed(cors: &Cors) -> HeaderMatcher {
     header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(format!("(?i)(?:{expression})")))))
 }
 
-/// A pattern as a regular expression; the scheme's own port may be left out.
+/// An origin pattern as a regular expression. The scheme's default port is optional.
 fn expression(pattern: &OriginPattern) -> String {
     let text = pattern.to_string();
     let (origin, port) = text.rsplit_once(':').unwrap_or((&text, ""));
@@ -121,13 +121,13 @@ fn expression(pattern: &OriginPattern) -> String {
     if is_known { format!("{origin}(?::{port})?") } else { format!("{origin}:{port}") }
 }
 
-/// Whatever the backend says of CORS does not count.
+/// Removes the backend's CORS headers.
 fn decided(mut route: Route) -> Route {
     route.response_headers_to_remove.extend(DECIDED.map(str::to_owned));
     route
 }
 
-/// Caches must not give one origin what is for another.
+/// Adds `Vary: Origin`, so that caches do not serve one origin's response to another.
 fn varied(cors: &Cors, mut route: Route) -> Route {
     if cors.origins != Origins::Any || cors.credentials {
         let mut vary = formatted("vary", "Origin");
@@ -137,7 +137,7 @@ fn varied(cors: &Cors, mut route: Route) -> Route {
     route
 }
 
-/// What an origin that may is told in every answer.
+/// Adds the headers of every response to an allowed origin.
 fn told(cors: &Cors, route: Route) -> Route {
     let mut route = varied(cors, route);
     let any = cors.origins == Origins::Any && !cors.credentials;
@@ -163,7 +163,7 @@ fn told(cors: &Cors, route: Route) -> Route {
     route
 }
 
-/// What the answer to a preflight request says besides.
+/// Adds the headers specific to a preflight response.
 fn tell_preflight(cors: &Cors, route: &mut Route) {
     let methods = match &cors.methods {
         Listed::All => format!("%REQ({ASKED_METHOD})%"),

@@ -1,7 +1,7 @@
-//! What is done to headers.
+//! RequestHeaderModifier and ResponseHeaderModifier.
 //!
-//! Envoy's changes at one place are a list of names to remove and a list of values to add, so a sequence of filters is
-//! summed up by name first.
+//! Envoy has one list of names to remove and one of values to add, so a sequence of filters is first combined by
+//! header name.
 
 use std::collections::BTreeMap;
 
@@ -29,19 +29,19 @@ impl Translate for ResponseHeaders<'_> {
     }
 }
 
-/// What filters come to, by name.
+/// The combined changes, by header name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeaderChanges(BTreeMap<String, Change>);
 
 #[derive(Clone, Debug, Default)]
 struct Change {
-    /// What is there already goes.
+    /// Whether existing values are removed.
     replaces: bool,
     values: Vec<Vec<u8>>,
 }
 
 impl HeaderChanges {
-    /// Does more, after what is done already.
+    /// Applies a modifier after the earlier ones.
     fn extend(&mut self, modifier: &HeaderModifier) {
         for (name, value) in &modifier.set {
             let values = vec![value.as_bytes().to_vec()];
@@ -84,11 +84,11 @@ fn additions<'c>(name: &'c str, change: &'c Change) -> impl Iterator<Item = Head
     })
 }
 
-/// A header with a value that means nothing but itself: Envoy takes `%` for the begin of a command.
+/// A header with a literal value. `%` is escaped, because it starts a command operator in Envoy.
 fn header(name: &str, value: &[u8], action: HeaderAppendAction) -> HeaderValueOption {
     let escaped = |byte: &u8| if *byte == b'%' { vec![b'%', b'%'] } else { vec![*byte] };
     let value: Vec<u8> = value.iter().flat_map(escaped).collect();
-    // A value that is no UTF-8 has a field of its own, which takes no commands.
+    // A value that is not UTF-8 goes in `raw_value`, which has no command operators.
     let (value, raw_value) = match String::from_utf8(value) {
         Ok(text) => (text, Vec::new()),
         Err(error) => (String::new(), error.into_bytes()),

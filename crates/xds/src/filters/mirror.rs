@@ -24,7 +24,7 @@ fn policy(mirror: &Mirror, site: &Site<'_>) -> RequestMirrorPolicy {
     RequestMirrorPolicy {
         cluster: site.cluster(&mirror.cluster),
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
-        // The copy has the Host that the request has.
+        // The copy keeps the request's Host.
         disable_shadow_host_suffix_append: true,
         request_headers_mutations: if may_be_http1 { connection_auth::redactions() } else { Vec::new() },
         ..RequestMirrorPolicy::default()

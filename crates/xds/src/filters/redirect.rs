@@ -13,7 +13,7 @@ use crate::routes::matching::{header, narrowed};
 use crate::routes::shape::{Action, Route};
 use crate::values::{matcher, regex};
 
-/// Redirects of requests that a match takes, to be tried in this order; none where they lead beyond the last port.
+/// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
 pub(crate) fn routes(
     redirect: &Redirect,
     base: Route,
@@ -41,7 +41,8 @@ pub(crate) fn routes(
     Some(match host {
         Host::Told(host) => vec![leading(base, RedirectAction { host_redirect: host, ..action })],
         Host::Asked => vec![leading(base, action)],
-        // Where a request names a port, the scheme's own one is told too: the request's would stay otherwise.
+        // If the request has a port, the scheme's default port is set explicitly, because Envoy would keep the
+        // request's.
         Host::AskedWithPort => {
             let with_port = narrowed(base.clone(), &names_a_port());
             let told = RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
@@ -50,12 +51,12 @@ pub(crate) fn routes(
     })
 }
 
-/// Which host a redirect names.
+/// The host of a redirect's Location.
 enum Host {
     Told(String),
-    /// The request's.
+    /// The request's host.
     Asked,
-    /// The request's, which may have a port that has to go.
+    /// The request's host, which may have a port that must be removed.
     AskedWithPort,
 }
 

@@ -1,4 +1,4 @@
-//! Changes of paths, for rewrites and redirects.
+//! URLRewrite, and the path changes of redirects.
 
 use envoy_types::pb::envoy::config::route::v3::redirect_action::PathRewriteSpecifier;
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
@@ -18,7 +18,7 @@ impl Translate for &RewriteUrl {
     }
 }
 
-/// The path that the backend sees; nothing where the change changes nothing.
+/// The rewrite of the path sent to the backend. `None` if it has no effect.
 ///
 /// Source: HTTPPathModifier field documentation.
 fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSubstitute> {
@@ -28,10 +28,10 @@ fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSub
             let (prefix, replacement) = (prefix(path), replacement.as_str());
             let trimmed = replacement.strip_suffix('/').unwrap_or(replacement);
             Some(match (prefix.is_empty(), trimmed.len() == replacement.len()) {
-                // Something follows in any case: a path begins with a slash.
+                // The capture is never empty, because a path starts with a slash.
                 (true, _) => substitute(r"^(/.*)$".to_owned(), format!(r"{trimmed}\1")),
                 (false, true) => substitute(format!(r"^{}(.*)$", quoted(&prefix)), format!(r"{trimmed}\1")),
-                // The replacement's slash stands for the one that may follow.
+                // The replacement's trailing slash replaces the one that may follow the prefix.
                 (false, false) => {
                     substitute(format!(r"^{}/?(.*)$", quoted(&prefix)), format!(r"{replacement}\1"))
                 }

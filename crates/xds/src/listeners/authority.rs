@@ -52,7 +52,7 @@ pub(super) fn check() -> HttpFilter {
     }
 }
 
-/// What turns the filter's 403 into 400.
+/// Turns the filter's 403 into 400.
 pub(super) fn bad_request() -> ResponseMapper {
     let denied = format!("response.code_details == 'rbac_access_denied_matched_policy[{POLICY}]'");
     ResponseMapper {
@@ -161,7 +161,7 @@ mod tests {
 
     /// Every byte, every port, and seeded IPv6 addresses with faults of each kind.
     #[test]
-    fn what_is_rejected_is_what_the_native_engine_rejects() {
+    fn envoy_rejects_the_same_hosts_as_the_native_engine() {
         let is_rejected = compiled(&is_invalid());
         let mut random = fastrand::Rng::with_seed(1);
         let bytes =

@@ -1,5 +1,4 @@
-//! The filter chains of a port: one for what comes in clear, and one for each server name under which TLS is for somebody
-//! else.
+//! The filter chains of a port: one for plaintext, and one for each server name that is handled differently.
 
 use std::sync::Arc;
 
@@ -14,12 +13,12 @@ use crate::settings::Settings;
 use crate::tls;
 use crate::values::transport_socket;
 
-/// What Envoy calls TLS as a transport.
+/// Envoy's `transport_protocol` for TLS.
 pub(super) const TLS: &str = "tls";
-/// What Envoy calls a connection in clear.
+/// Envoy's `transport_protocol` for plaintext.
 const CLEAR: &str = "raw_buffer";
 
-/// The chains of a port, those in clear first.
+/// The chains of a port, plaintext first.
 pub(super) fn of_port(
     address: &BindAddress,
     port: &Port,
@@ -33,7 +32,7 @@ pub(super) fn of_port(
     clear.into_iter().chain(others).collect()
 }
 
-/// The hostnames of all listeners that take TLS connections.
+/// The hostnames of all listeners that accept TLS connections.
 fn server_names(port: &Port) -> Hostnames<'_> {
     let takes_tls = |listener: &&Arc<Listener>| {
         !matches!(
@@ -52,7 +51,7 @@ struct Site<'m> {
 }
 
 impl Site<'_> {
-    /// HTTP in clear. It needs no match of its own where nothing else is spoken.
+    /// The chain for plaintext HTTP. It needs no match if the port has no TLS listeners.
     fn clear(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
         let table = names::clear_routes(self.address);
         let transport_protocol = if self.names.is_empty() { "" } else { CLEAR }.to_owned();
@@ -89,7 +88,7 @@ impl Site<'_> {
         }
     }
 
-    /// Requests over TLS. Without a certificate the connection is closed, and no broader listener takes it.
+    /// The chain for HTTPS. Without a certificate it closes connections, so that no broader listener gets them.
     fn requests(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
         let chain = named(names::full(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
@@ -108,7 +107,7 @@ impl Site<'_> {
         )
     }
 
-    /// A chain for each server name under which another route may be meant.
+    /// A chain for each server name that may select a different route.
     fn by_name(
         &self,
         listener: &Arc<Listener>,
@@ -126,7 +125,7 @@ impl Site<'_> {
     }
 }
 
-/// A chain for a server name, with nothing in it. Connections to such a chain are closed.
+/// An empty chain for a server name, which closes connections.
 fn named(name: String, pattern: &HostPattern) -> FilterChain {
     let server_names = match pattern {
         HostPattern::Any => Vec::new(),
@@ -144,7 +143,7 @@ fn named(name: String, pattern: &HostPattern) -> FilterChain {
     }
 }
 
-/// The same chain after TLS has been ended.
+/// Adds TLS termination to a chain.
 fn ended(chain: FilterChain, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
     let context = tls::downstream(server, tls::alpn(&server.options), upstreams);
     FilterChain { transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)), ..chain }

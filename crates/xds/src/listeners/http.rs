@@ -1,4 +1,4 @@
-//! How requests are read: the HTTP connection manager.
+//! The HTTP connection manager.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,22 +37,22 @@ use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_call};
 use crate::settings::{MOST_FIELDS, Settings};
 use crate::values::{any, boolean, duration, number, same_stream};
 
-/// The host of a request of HTTP/1.0 that names none. It is an address, so that only listeners without a hostname take it.
+/// The default host of HTTP/1.0 requests. It is an IP address, so only listeners without a hostname match it.
 const NO_HOST: &str = "0.0.0.0";
-/// How long clients may remember where HTTP/3 is served, in seconds.
+/// The max-age of the Alt-Svc header, in seconds.
 const ALTERNATIVE_AGE: u32 = 86_400;
-/// How long a connection that drains stays open after its client was told. Over HTTP/2 and 3 what was sent until then is
-/// answered, which a round trip is enough for. Over HTTP/1 an answer that says `connection: close` is followed by the
-/// close only then, and who reads until the close waits as long.
+/// How long a draining connection stays open after its client is notified. For HTTP/2 and 3 one round trip is
+/// enough to receive the requests in flight. For HTTP/1 the close follows a `connection: close` response only after
+/// this time, which delays clients that read until EOF.
 const DRAIN: Duration = Duration::from_secs(1);
 
-/// What requests come over.
+/// The downstream transport.
 pub(super) enum Over<'s> {
-    /// TCP, in clear.
+    /// Plaintext TCP.
     Clear,
-    /// TCP and TLS, as it is ended.
+    /// TLS over TCP.
     Tls(&'s TlsServer),
-    /// The same, beside QUIC at a port that answers name.
+    /// TLS over TCP, with responses advertising HTTP/3 on this port.
     TlsBesideQuic(&'s TlsServer, u16),
     /// QUIC.
     Quic(&'s TlsServer),
@@ -66,7 +66,8 @@ impl<'s> Over<'s> {
         }
     }
 
-    /// One protocol alone is refused to nobody who offers it, and any other to everybody, even without ALPN.
+    /// If ALPN has a single protocol, the codec is fixed to it, so that clients cannot use another even without
+    /// ALPN.
     fn codec(&self) -> CodecType {
         match (self, self.server().map(|server| &*server.options.alpn)) {
             (Over::Quic(_), _) => CodecType::Http3,
@@ -77,7 +78,7 @@ impl<'s> Over<'s> {
     }
 }
 
-/// The filter that serves requests for listeners by a route table.
+/// The connection manager that serves these listeners from a route table.
 pub(super) fn manager(
     table: &str,
     over: &Over<'_>,
@@ -108,7 +109,7 @@ pub(super) fn manager(
     packed(&identify(manager, over.server(), connected.as_deref()))
 }
 
-/// The filter that answers whatever comes over QUIC for a listener with 421.
+/// A connection manager that responds 421 to every HTTP/3 request for a listener.
 pub(super) fn misdirected(
     listener: &Arc<Listener>,
     settings: &Settings,
@@ -133,7 +134,7 @@ fn packed(manager: &HttpConnectionManager) -> Filter {
     }
 }
 
-/// The filter that says in every answer where HTTP/3 is served (RFC 7838 §3), whatever the backend says.
+/// The filter that sets Alt-Svc (RFC 7838 §3) on every response, overriding the backend's.
 fn alternative(port: u16) -> HttpFilter {
     let header = formatted("alt-svc", &format!("h3=\":{port}\"; ma={ALTERNATIVE_AGE}"));
     let mutation = Mutation { action: Some(Action::Append(header)) };
@@ -146,7 +147,7 @@ fn alternative(port: u16) -> HttpFilter {
     }
 }
 
-/// How heads are read, and what is refused.
+/// The settings for parsing and limiting requests.
 fn read(settings: &Settings) -> HttpConnectionManager {
     HttpConnectionManager {
         normalize_path: Some(boolean(true)),
@@ -154,7 +155,7 @@ fn read(settings: &Settings) -> HttpConnectionManager {
         path_with_escaped_slashes_action: PathWithEscapedSlashesAction::KeepUnchanged.into(),
         max_request_headers_kb: Some(number(settings.head_kibibytes)),
         request_headers_timeout: Some(duration(settings.head_timeout)),
-        // Bodies have no bound of their own; rules have theirs.
+        // Bodies have no total timeout here; rules set their own.
         stream_idle_timeout: Some(duration(settings.stream_idle_timeout)),
         delayed_close_timeout: Some(duration(Duration::from_secs(1))),
         drain_timeout: Some(duration(DRAIN)),
@@ -173,7 +174,7 @@ fn read(settings: &Settings) -> HttpConnectionManager {
         http2_protocol_options: Some(Http2ProtocolOptions {
             max_concurrent_streams: Some(number(settings.streams)),
             allow_connect: true,
-            // A malformed request ends its own stream, not those beside it.
+            // A malformed request resets only its own stream.
             override_stream_error_on_invalid_http_message: Some(boolean(true)),
             ..Http2ProtocolOptions::default()
         }),
@@ -183,7 +184,7 @@ fn read(settings: &Settings) -> HttpConnectionManager {
     }
 }
 
-/// Only where it is spoken: Envoy warns of extended CONNECT with each listener that has it.
+/// Set only for HTTP/3, because Envoy logs a warning about extended CONNECT for each listener that has it.
 fn http3(settings: &Settings) -> Http3ProtocolOptions {
     Http3ProtocolOptions {
         quic_protocol_options: Some(quic::limits(settings)),
@@ -192,22 +193,22 @@ fn http3(settings: &Settings) -> Http3ProtocolOptions {
     }
 }
 
-/// Who asks: what clients say of themselves counts for nothing.
+/// The settings that identify the client to backends. Client-supplied values are never trusted.
 fn identify(
     manager: HttpConnectionManager,
     server: Option<&TlsServer>,
     listener: Option<&str>,
 ) -> HttpConnectionManager {
-    // Only where every certificate is verified: backends are told of valid ones alone.
+    // Only if every certificate is verified, so that backends never see an invalid one.
     let mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
     let guarded = mode == Some(ClientMode::AllowValidOnly);
     let details =
         if guarded { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
     HttpConnectionManager {
         use_remote_address: Some(boolean(true)),
-        // Envoy would name its own address for clients on its host.
+        // Envoy would append its own address for clients on the same host.
         skip_xff_append: true,
-        // No client sets timeouts and retries by x-envoy-* headers: they are an internal address's, and none is one.
+        // Only internal addresses may set timeouts and retries with x-envoy-* headers, so none is internal.
         internal_address_config: Some(InternalAddressConfig {
             cidr_ranges: vec![nobody()],
             unix_sockets: false,
@@ -225,12 +226,12 @@ fn identify(
     }
 }
 
-/// An address that no client has; an empty list would mean all private ones.
+/// An address that no client has. An empty list would mean all private addresses.
 fn nobody() -> CidrRange {
     CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) }
 }
 
-/// Who asks, for what, and at which TLS listener, whatever the client says of it.
+/// Overwrites the forwarding headers and the TLS listener header, whatever the client sent.
 fn forwarded(listener: Option<&str>) -> TypedExtensionConfig {
     let set = [
         ("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
@@ -248,7 +249,7 @@ fn forwarded(listener: Option<&str>) -> TypedExtensionConfig {
     }
 }
 
-/// A gRPC call is told UNAVAILABLE (14) where HTTP says 500 or 421: Envoy has another status for these, and the right one for 503.
+/// Makes gRPC calls fail with UNAVAILABLE (14) where HTTP gets 500 or 421. Envoy maps only 503 to that status.
 fn local_replies() -> LocalReplyConfig {
     let unavailable = |status: u32| {
         let value =
@@ -270,7 +271,7 @@ fn local_replies() -> LocalReplyConfig {
     }
 }
 
-/// What the identifier of a request has to do with traces, if not what it usually has.
+/// How request IDs interact with tracing, unless that is the default.
 fn request_id(listeners: &[&Arc<Listener>]) -> Option<RequestIdExtension> {
     let wanted = listeners.first().map(|listener| listener.tuning.request_id).unwrap_or_default();
     let config = UuidRequestIdConfig {

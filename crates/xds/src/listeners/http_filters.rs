@@ -1,4 +1,4 @@
-//! The filters that requests pass, in their order.
+//! The HTTP filters of a connection manager, in order.
 
 use std::sync::Arc;
 
@@ -17,15 +17,15 @@ use crate::filters::chain;
 use crate::routes::Upstreams;
 use crate::values::{any, boolean};
 
-/// Envoy's names for the kinds of filters that there are.
+/// Envoy's names for the filter kinds that `filterOrder` can move here.
 const HEADER_MUTATION: &str = "envoy.filters.http.header_mutation";
 const EXT_AUTHZ: &str = "envoy.filters.http.ext_authz";
 const GRPC_STATS: &str = "envoy.filters.http.grpc_stats";
 
-/// A filter of a kind. Some kinds have several, which stay together.
+/// A filter with its kind. Filters of one kind move together.
 type Placed = (&'static str, HttpFilter);
 
-/// The filters of a manager that serves these listeners, and their order.
+/// The filters of a connection manager that serves these listeners.
 pub(super) fn of(
     listeners: &[&Arc<Listener>],
     announcement: Option<HttpFilter>,
@@ -45,7 +45,7 @@ pub(super) fn of(
     [authority::check()].into_iter().chain(filters).chain(last).collect()
 }
 
-/// Filters after a move, which has an effect if both kinds are there.
+/// Applies one `filterOrder` move, if both kinds are present.
 fn moved<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static str, T)> {
     let (FilterPlace::Before(other) | FilterPlace::After(other)) = &one.place;
     if one.filter == *other || !filters.iter().any(|(kind, _)| *kind == &**other) {
@@ -62,11 +62,11 @@ fn moved<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static 
     rest.into_iter().chain(moving).chain(behind).collect()
 }
 
-/// Counts calls of gRPC by service and method.
+/// Counts gRPC calls by service and method.
 fn calls() -> HttpFilter {
     let config = FilterConfig {
         emit_filter_state: true,
-        // Dots part what a statistic's name is made of.
+        // Dots separate the parts of a statistic's name.
         replace_dots_in_grpc_service_name: true,
         per_method_stat_specifier: Some(PerMethodStatSpecifier::StatsForAllMethods(boolean(true))),
         ..FilterConfig::default()
@@ -78,7 +78,7 @@ fn calls() -> HttpFilter {
     }
 }
 
-/// What serves requests by the route table, and is always last.
+/// The router, which is always the last filter.
 pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> HttpFilter {
     let upstream_log = access_log::of(listeners, Site::Attempts, upstreams);
     let router = Router { suppress_envoy_headers: true, upstream_log, ..Router::default() };
@@ -107,7 +107,7 @@ mod tests {
         filters.into_iter().map(|(_, number)| number).collect()
     }
 
-    /// Moves happen one after the other; a kind moves as a whole, and one that is not there moves nothing.
+    /// A kind moves as a whole, and a move that names an absent kind has no effect.
     #[test]
     fn filters_are_moved_one_after_the_other() {
         assert_eq!(after(&[]), [1, 2, 3, 4]);

@@ -1,4 +1,4 @@
-//! Connections as they are.
+//! TCP proxying.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::names;
 use crate::routes::Upstreams;
 use crate::values::{any, number};
 
-/// An endpoint that cannot be reached is followed by another one.
+/// If an endpoint cannot be reached, one other is tried.
 const CONNECT_ATTEMPTS: u32 = 2;
 
 /// The routes of a listener, by server name.
@@ -26,14 +26,14 @@ pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
     L4Table::build(routes, None, |_| ())
 }
 
-/// The route for all server names of a pattern of which no narrower one is told apart. A wildcard's own text is a name that
-/// no narrower pattern has.
+/// The route for the server names of a pattern that no narrower pattern matches. A wildcard's own text serves as
+/// such a name.
 pub(super) fn chosen<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
     let name = Some(pattern).filter(|pattern| **pattern != HostPattern::Any).map(ToString::to_string);
     Some(&table.lookup(name.as_deref())?.route)
 }
 
-/// The filters that forward connections; none, so that they are closed, where nothing takes them.
+/// The network filters that forward connections. Empty, which closes connections, if there is no route or backend.
 pub(super) fn connections(
     listener: &Arc<Listener>,
     route: Option<&Arc<L4Route>>,
@@ -86,9 +86,8 @@ mod tests {
         })
     }
 
-    /// A filter chain for a pattern takes the names that no narrower chain takes.
     #[test]
-    fn a_pattern_is_for_the_route_of_its_names_that_none_narrower_has() {
+    fn a_pattern_selects_the_route_of_names_that_no_narrower_pattern_matches() {
         let routes: L4Routes =
             vec![route("wide", &["*.test"]), route("narrow", &["*.a.test", "x.b.test"]), route("any", &[""])];
         let table = table(&routes);

@@ -1,4 +1,4 @@
-//! HTTP/3: a listener of QUIC beside the one of TCP, with a filter chain for each server name.
+//! HTTP/3: a QUIC listener next to the TCP one, with a filter chain for each server name.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::settings::Settings;
 use crate::values::{boolean, duration, number, transport_socket, udp};
 use crate::{access_log, names, tls};
 
-/// What is agreed upon inside of QUIC.
+/// The ALPN protocol.
 const ALPN: &str = "h3";
 
-/// The listener of a port of QUIC; none where no listener of the port has a certificate.
+/// The QUIC listener of a port. `None` if no HTTP/3 listener of the port has a certificate.
 pub(super) fn listener(
     name: &str,
     address: &BindAddress,
@@ -56,8 +56,8 @@ pub(super) fn listener(
     })
 }
 
-/// A listener that has hosts at a port of HTTP/3, with how it ends TLS, if it does. One that is not for HTTP/3 keeps its hosts
-/// from broader ones.
+/// A listener that owns hostnames on this port, with its TLS settings if it serves HTTP/3. An HTTPS listener is
+/// included so that its hostnames do not fall to a broader listener.
 fn served(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&TlsServer>)> {
     match &listener.protocol {
         ListenerProtocol::Http3(server) => Some((listener, server.as_deref())),
@@ -73,7 +73,7 @@ pub(super) fn limits(settings: &Settings) -> v3::QuicProtocolOptions {
     }
 }
 
-/// Requests, by the table that those over TCP have.
+/// The chain of an HTTP/3 listener. It shares the route table of the TCP side.
 fn requests(
     address: &BindAddress,
     listener: &Arc<Listener>,
@@ -87,13 +87,12 @@ fn requests(
     ended(listener, manager, server, upstreams)
 }
 
-/// A chain for a listener's server names. Where it has no certificate for HTTP/3 another one's is shown, which is not for
-/// these names, and nothing is served: a chain of QUIC cannot close connections, and without one a broader listener would
-/// take them.
+/// A chain for a listener's server names. A listener without an HTTP/3 certificate presents another listener's and
+/// serves nothing: a QUIC chain cannot close connections, and without a chain a broader listener would get them.
 fn ended(listener: &Listener, manager: Filter, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
     let transport = QuicDownstreamTransport {
         downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()], upstreams)),
-        // Whoever repeats a flight of packets repeats the request in it.
+        // Early data can be replayed.
         enable_early_data: Some(boolean(false)),
         ..QuicDownstreamTransport::default()
     };

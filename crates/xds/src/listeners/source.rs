@@ -1,4 +1,4 @@
-//! What a listener resource is made from, so that it can be made again with changes.
+//! The input of a Listener resource, kept so that it can be rebuilt with changes.
 
 use std::sync::Arc;
 
@@ -9,18 +9,18 @@ use crate::backends::Backends;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
 
-/// What the resource of one address follows from.
+/// The input of one address's Listener.
 #[derive(Debug)]
 pub(crate) struct ListenerSource {
     pub(super) address: BindAddress,
     pub(crate) port: Port,
     pub(super) settings: Settings,
-    /// The clusters that it leads to.
+    /// The clusters that it uses.
     pub(super) clusters: Vec<Arc<Cluster>>,
 }
 
 impl ListenerSource {
-    /// The resource with what `change` gives in the place of some listeners; none if it gives nothing for any.
+    /// Rebuilds the resource with the listeners that `change` replaces. `None` if it replaces none.
     pub(crate) fn changed(&self, change: impl Fn(&Listener) -> Option<Listener>) -> Option<Arc<Resource>> {
         let each = |listener: &Arc<Listener>| change(listener).map_or_else(|| Arc::clone(listener), Arc::new);
         let port = Port { listeners: self.port.listeners.iter().map(each).collect() };

@@ -1,4 +1,4 @@
-//! What is traced of requests, and who is told.
+//! Request tracing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use crate::routes::Upstreams;
 use crate::telemetry::{collector, grpc};
 use crate::values::{any, boolean, encoded_as};
 
-/// Where Zipkin takes spans.
+/// The path of Zipkin's span API.
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
-/// What is traced for listeners that share a manager, which are tuned alike.
+/// The tracing settings of listeners that share a connection manager. They are the same for all of them.
 pub(super) fn of(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Option<EnvoyTracing> {
     let listener = listeners.first()?;
     let tracing = listener.tuning.tracing.as_ref()?;
@@ -36,7 +36,7 @@ pub(super) fn of(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Opt
         overall_sampling: Some(percent(tracing.overall_share)),
         custom_tags: tracing.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
         provider: Some(provider(tracing, listener, upstreams)),
-        // What an attempt took is not what the request took.
+        // Each upstream attempt gets its own span.
         spawn_upstream_span: Some(boolean(true)),
         operation: names.map(|names| names.request.as_str().to_owned()).unwrap_or_default(),
         upstream_operation: names.map(|names| names.attempt.as_str().to_owned()).unwrap_or_default(),
@@ -106,7 +106,7 @@ fn typed(name: &str, config: Any) -> Http {
     Http { name: name.to_owned(), config_type: Some(http::ConfigType::TypedConfig(config)) }
 }
 
-/// Who decides, after the shares, what is traced.
+/// The OpenTelemetry sampler, which applies after the sampling percentages.
 fn sampled(sampler: &Sampler) -> TypedExtensionConfig {
     match sampler {
         Sampler::AlwaysOn => extension("always_on", &AlwaysOnSamplerConfig {}),
@@ -148,7 +148,7 @@ encoded_as!(
     "StaticConfigResourceDetectorConfig"
 );
 
-/// What tells of the proxy.
+/// The resource detector for static attributes.
 fn detector(attributes: &BTreeMap<Arc<str>, Arc<str>>) -> Option<TypedExtensionConfig> {
     let written = attributes.iter().map(|(name, value)| (name.to_string(), value.to_string()));
     let config = StaticAttributes { attributes: written.collect() };

@@ -1,4 +1,4 @@
-//! Datagrams as they are: a session for each client's flow, with a socket of its own towards the backend.
+//! UDP proxying: one session per client flow, each with its own upstream socket.
 
 use std::net::SocketAddr;
 
@@ -22,10 +22,10 @@ use crate::routes::Upstreams;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, udp};
 
-/// The largest datagram, which Envoy would cut at 1,500 bytes.
+/// The maximum datagram size in bytes. Envoy's default truncates at 1,500.
 const LARGEST: u64 = 65_535;
 
-/// The listener of a port of UDP. Without a route datagrams are taken and dropped.
+/// The listener of a UDP port. Without a route, datagrams are dropped.
 pub(super) fn listener(
     name: &str,
     real: SocketAddr,
@@ -65,7 +65,7 @@ pub(super) fn listener(
     }
 }
 
-/// Where flows go: to a backend, or to the endpoints of several by their weights.
+/// The cluster of a route: that of its only backend, or a weighted one for several.
 fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> String {
     let shares: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*shares {
@@ -85,7 +85,7 @@ pub(super) fn socket() -> UdpSocketConfig {
     }
 }
 
-/// What takes every datagram to one cluster.
+/// A matcher that sends every datagram to one cluster.
 fn always(cluster: String) -> Matcher {
     let action =
         TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(any(&Route { cluster })) };

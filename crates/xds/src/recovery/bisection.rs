@@ -1,30 +1,30 @@
-//! Finding who of several is at fault, where each answer says only whether any of those is who were asked about: by halves.
+//! Bisection: finds the faulty items among candidates, when each test only says whether any tested item is faulty.
 //!
-//! Whoever is asked about is asked about together with all who were found innocent before, so that what was taken stays
-//! taken. Finding k of n takes at most about 2 k log₂ n questions.
+//! Each test also includes all items already cleared, so that accepted items stay in service. Finding k of n takes
+//! at most about 2 k log₂ n tests.
 
-/// Suspects, and whom to ask about next.
+/// The remaining candidates, in groups.
 #[derive(Clone, Debug)]
 pub(crate) struct Bisection<T> {
-    /// The last is asked about next. None of them can be known to be at fault: such a one is convicted at once.
+    /// The last group is tested next. No group is a single item known to be faulty: that is returned immediately.
     groups: Vec<Group<T>>,
 }
 
 #[derive(Clone, Debug)]
 struct Group<T> {
     suspects: Vec<T>,
-    /// Whether one of these is at fault if the next group, the other half of a whole that is, is innocent.
+    /// Whether this group must hold a fault if the next one, its other half, passes.
     completes: bool,
 }
 
 impl<T> Bisection<T> {
-    /// Begins with suspects, all of whom may be innocent.
+    /// Starts with candidates that may all be valid.
     pub(crate) fn among(suspects: Vec<T>) -> Bisection<T> {
         Bisection { groups: vec![Group { suspects, completes: false }] }
     }
 
-    /// Begins with suspects one of whom at least is at fault, and who may be convicted at once. The others are asked about
-    /// before those who are `named`.
+    /// Starts with candidates of which at least one is faulty, and returns it if there is only one. Those that the
+    /// error message names are tested last.
     pub(crate) fn begin(suspects: Vec<T>, is_named: impl Fn(&T) -> bool) -> (Bisection<T>, Option<T>) {
         let (named, others): (Vec<T>, Vec<T>) = suspects.into_iter().partition(is_named);
         let mut bisection = Bisection { groups: Vec::new() };
@@ -37,27 +37,27 @@ impl<T> Bisection<T> {
         (bisection, convicted)
     }
 
-    /// Whether all is known.
+    /// Whether the search is finished.
     pub(crate) fn is_over(&self) -> bool {
         self.groups.is_empty()
     }
 
-    /// All of whom it is not known yet.
+    /// All candidates that are still undecided.
     pub(crate) fn undecided(&self) -> impl Iterator<Item = &T> {
         self.groups.iter().rev().flat_map(|group| &group.suspects)
     }
 
-    /// Who of them is not asked about yet.
+    /// The undecided candidates that are not part of the current test.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &T> {
         self.groups.iter().rev().skip(1).flat_map(|group| &group.suspects)
     }
 
-    /// Takes the answer about whoever was asked about; returns who is convicted by it.
+    /// Records the result of the current test. Returns the item that it proves faulty, if any.
     pub(crate) fn answer(&mut self, at_fault: bool) -> Option<T> {
         let asked = self.groups.pop()?;
         if at_fault {
             if let Some(other) = self.groups.last_mut() {
-                other.completes = false; // the fault of the whole is explained
+                other.completes = false; // this half explains the failure
             }
             return self.blame(asked.suspects);
         }
@@ -65,7 +65,7 @@ impl<T> Bisection<T> {
         self.blame(completed.suspects)
     }
 
-    /// One of these is at fault.
+    /// Narrows down a group that holds a fault.
     fn blame(&mut self, mut suspects: Vec<T>) -> Option<T> {
         if suspects.len() < 2 {
             return suspects.pop();
@@ -89,7 +89,7 @@ mod tests {
 
     use super::*;
 
-    /// Asks until all is known; returns who was convicted, who was taken in the end, and how many questions it took.
+    /// Runs a search to its end. Returns the faulty items and the number of tests.
     fn find(suspects: usize, bad: &BTreeSet<usize>, named: &BTreeSet<usize>) -> (BTreeSet<usize>, usize) {
         let all: Vec<usize> = (0..suspects).collect();
         let (mut bisection, first) = Bisection::begin(all, |one| named.contains(one));
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_a_thousand_is_found_in_fifteen_questions_and_a_named_one_in_one() {
+    fn one_of_1024_takes_fifteen_tests_and_a_named_one_takes_one() {
         let bad = BTreeSet::from([707]);
         let (convicted, questions) = find(1024, &bad, &BTreeSet::new());
         assert_eq!((convicted, questions), (bad.clone(), 15));
@@ -115,9 +115,9 @@ mod tests {
     }
 
     proptest! {
-        /// Exactly those at fault are convicted, whoever is named, in no more questions than halving takes.
+        /// Whichever items are named, the number of tests stays logarithmic.
         #[test]
-        fn exactly_the_guilty_are_convicted(
+        fn exactly_the_faulty_items_are_found(
             suspects in 1..60_usize,
             bad in prop::collection::btree_set(0..60_usize, 1..6),
             named in prop::collection::btree_set(0..60_usize, 0..6),

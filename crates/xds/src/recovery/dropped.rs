@@ -1,4 +1,4 @@
-//! Rules of a route table that an Envoy refused.
+//! Rules that Envoy rejected, and their replacements.
 
 use std::sync::Arc;
 
@@ -6,27 +6,27 @@ use portcullis_model::{CallMatch, Match, PathMatch, Rule, ValueMatch};
 
 use crate::routes::{failing, path_pattern, widened};
 
-/// A rule that was refused, until it changes.
+/// A rejected rule. It stays dropped until it changes.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Dropped {
-    /// The rule as it was refused.
+    /// The version that was rejected.
     pub(crate) rule: Arc<Rule>,
-    /// What stands in its place.
+    /// What is served instead.
     pub(crate) stand_in: StandIn,
-    /// Envoy's words.
+    /// Envoy's error message.
     pub(crate) message: Arc<str>,
 }
 
-/// What stands in the place of a rule: the first of these that is taken.
+/// The replacements for a rejected rule, in the order in which they are tried.
 ///
 /// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StandIn {
-    /// An error for all its matches.
+    /// Responds 500 for all its matches.
     Failing,
-    /// An error for its matches, widened so that they have none of its regular expressions.
+    /// Responds 500 for its matches, widened to have none of its regular expressions.
     Widened,
-    /// Nothing; never for a protected rule.
+    /// The rule is left out. Never used for a protected rule.
     Nothing,
 }
 
@@ -35,7 +35,7 @@ impl Dropped {
         Dropped { rule: Arc::clone(rule), stand_in: StandIn::Failing, message: Arc::clone(message) }
     }
 
-    /// What is tried where its stand-in is refused as well.
+    /// The replacement to try if the current one is rejected too.
     pub(crate) fn next(&self) -> Option<StandIn> {
         match self.stand_in {
             StandIn::Failing => Some(StandIn::Widened),
@@ -44,7 +44,7 @@ impl Dropped {
         }
     }
 
-    /// The rule that stands in its place. Widening is left to the table, which orders the matches first.
+    /// The replacement rule. The table widens its matches later, after ordering them.
     pub(crate) fn instead(&self) -> Option<Arc<Rule>> {
         let mut rule = failing(&self.rule, Arc::clone(&self.message));
         match self.stand_in {
@@ -57,7 +57,7 @@ impl Dropped {
     }
 }
 
-/// Whether nothing is left of a match's conditions once it is widened.
+/// Whether widening removes all conditions of a match.
 fn widens_to_all(matched: &Match) -> bool {
     let wide = widened(matched);
     let takes_all_paths = match &wide.path {
@@ -68,7 +68,7 @@ fn widens_to_all(matched: &Match) -> bool {
     takes_all_paths && wide.headers.is_empty() && wide != *matched
 }
 
-/// The regular expressions that a match asks for, as they are written and as trees of routes have them.
+/// The regular expressions of a match, both as written and as rewritten for match trees.
 fn expressions(matched: &Match) -> impl Iterator<Item = String> {
     let (path, called) = match &matched.path {
         PathMatch::Regex(pattern) => (Some(pattern), [None, None]),
@@ -87,12 +87,12 @@ fn expressions(matched: &Match) -> impl Iterator<Item = String> {
     written.chain(rewritten)
 }
 
-/// Whether words quote a regular expression of a rule.
+/// Whether an error message quotes one of the rule's regular expressions.
 pub(crate) fn quotes(words: &str, rule: &Rule) -> bool {
     rule.matches.iter().flat_map(expressions).any(|expression| words.contains(&expression))
 }
 
-/// Whether two rules of a route mean the same, wherever they stand in it.
+/// Whether two rules of a route are equal apart from their position in it.
 pub(crate) fn means_the_same(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
     let meaning = |rule: &Rule| (rule.timeouts, rule.id.route.clone());
     Arc::ptr_eq(one, other)

@@ -1,7 +1,7 @@
-//! What serves in the place of a resource that an Envoy rejects.
+//! Replacements for listeners and route tables that Envoy rejects as a whole.
 //!
-//! Envoy keeps the version that it had. That will do unless the rejected one protects more: then what it would have protected is
-//! closed.
+//! Envoy keeps the previous version. That is fine unless the rejected one protects more traffic, in which case that
+//! traffic is refused.
 //!
 //! Source: `docs/reference/semantics.md`, on failing closed.
 
@@ -61,7 +61,8 @@ impl ListenerRecovery for ListenerSource {
     }
 }
 
-/// Whether a listener may close connections that its earlier version serves: by TLS, or by a route below HTTP that fails.
+/// Whether a listener may close connections that its earlier version serves, because of TLS settings or a failing
+/// L4 route.
 fn turns_away_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
     let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| demands_more(server, earlier));
     let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
@@ -69,7 +70,7 @@ fn turns_away_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> b
         || changed.any(|route| route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_))))
 }
 
-/// Whether a TLS server may turn away clients that an earlier one lets in, by their certificates or their version.
+/// Whether a TLS server may reject clients that an earlier one accepts, by certificate or TLS version.
 fn demands_more(server: &TlsServer, earlier: &TlsServer) -> bool {
     let validates = server.clients.as_ref().is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
     (validates && server.clients != earlier.clients)
@@ -88,8 +89,8 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
     }
 }
 
-/// The route table that an Envoy has, in which the listeners that a rejected one protects more answer 500, and with the hostnames
-/// of the port as they are now; nothing if that is what it has.
+/// Envoy's current route table, with the port's current hostnames, and with 500 for every listener that the
+/// rejected table protects more. `None` if that is no change.
 pub(crate) fn table(rejected: &Source, good: Option<&Source>) -> Option<Source> {
     let before = good.iter().flat_map(|good| &good.listeners).map(|listener| (&listener.hostname, listener));
     let before: HashMap<_, _> = before.collect();

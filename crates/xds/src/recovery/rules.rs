@@ -1,9 +1,8 @@
-//! One route table as one Envoy takes it: where Envoy refuses the table, it is found out which rule is at fault, and that
-//! rule alone is dropped.
+//! Finds the rules for which one Envoy rejects one route table, and drops only those.
 //!
-//! An Envoy takes a table as a whole, or keeps the one that it had. So it is asked about the table in other forms: the rules
-//! that differ from those it had are suspects, of whom some at a time are new and the others still as they were
-//! ([`Bisection`]). Whoever is convicted is replaced by what answers its requests with an error.
+//! Envoy accepts a table as a whole or keeps the previous one. So it is sent variants: the changed rules are the
+//! candidates, and each variant has some of them in their new version and the rest in their old one
+//! ([`Bisection`]). A faulty rule is replaced by one that responds 500.
 
 #[cfg(test)]
 pub(in crate::recovery) mod tests;
@@ -22,33 +21,33 @@ use super::dropped::{Dropped, StandIn, means_the_same, quotes};
 use super::fallback;
 use crate::routes::{Instead, KnownHosts, Source, WidenedRules, failing};
 
-/// Rules of a table that an Envoy refused.
+/// The rules of a table that Envoy rejected.
 pub(crate) type DroppedRules = BTreeMap<RuleId, Dropped>;
 
-/// One table and what its Envoy said of its rules.
+/// The search state for one table on one Envoy.
 #[derive(Default)]
 pub(crate) struct Rules {
-    /// What the Envoy is to have.
+    /// The complete table that Envoy should have.
     whole: Option<Arc<Resource>>,
-    /// What it has taken.
+    /// The variant that it accepted last.
     taken: Option<Form>,
-    /// What it is being asked about, or has been last.
+    /// The variant that was sent last.
     asked: Option<Form>,
     dropped: DroppedRules,
-    /// Rules that another Envoy refused: they are asked about when this one serves without them.
+    /// Rules that another Envoy rejected. They are tried once this one is serving without them.
     doubted: Vec<RuleId>,
     search: Option<Bisection<RuleId>>,
-    /// The rule that was convicted last, while it is found out what may stand in its place.
+    /// The rule last found faulty, while its replacements are being tried.
     replaced: Option<RuleId>,
-    /// What was said when rules were refused last.
+    /// The error message of the last NACK.
     words: Arc<str>,
-    /// The dropped rules that were told.
+    /// The dropped rules as last reported.
     told: DroppedRules,
-    /// The virtual hosts of the table without some of its rules.
+    /// The cached virtual hosts of the variants.
     hosts: KnownHosts,
 }
 
-/// A table with other rules in the place of some.
+/// A table with some rules replaced.
 #[derive(Clone)]
 struct Form {
     source: Arc<Source>,
@@ -64,14 +63,14 @@ impl RouteTableRecovery for Source {
 }
 
 impl Rules {
-    /// A table without rules that another Envoy refused.
+    /// Starts without the rules that another Envoy rejected.
     pub(crate) fn doubting(dropped: DroppedRules) -> Rules {
         Rules { doubted: dropped.keys().cloned().collect(), dropped, ..Rules::default() }
     }
 
-    /// Begins with another table. Rules that are as they were refused stay dropped.
+    /// Switches to a new table. Dropped rules that have not changed stay dropped.
     fn aim(&mut self, whole: &Arc<Resource>, source: &Source) {
-        let rules = LazyCell::new(|| source.rules()); // mostly none is dropped
+        let rules = LazyCell::new(|| source.rules()); // usually no rule is dropped
         self.dropped
             .retain(|id, dropped| rules.get(id).is_some_and(|rule| means_the_same(rule, &dropped.rule)));
         self.doubted.retain(|id| self.dropped.contains_key(id));
@@ -99,8 +98,8 @@ impl Rules {
         resource
     }
 
-    /// What stands in the place of dropped rules, and of suspects whose turn has not come: those are as they were, unless that
-    /// would serve unprotected what they protect.
+    /// The replacements for dropped rules and for candidates that are not being tested yet. The latter keep their
+    /// old version, unless that lacks a protection of the new one.
     fn instead(&self, source: &Source) -> (Instead, WidenedRules) {
         let dropped = self.dropped.iter().map(|(id, dropped)| (id.clone(), dropped.instead()));
         let mut instead: Instead = dropped.collect();
@@ -124,7 +123,7 @@ impl Rules {
         (instead, widened)
     }
 
-    /// Puts something else in the place of a rule; false where nothing is left to try, so that it was not at fault.
+    /// Moves on to a rule's next replacement. False if none is left, so the rule was not the cause.
     fn replace(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
         match dropped.next() {
@@ -134,7 +133,7 @@ impl Rules {
         self.dropped.contains_key(id)
     }
 
-    /// One of those who were asked about is at fault; false where that can be nobody.
+    /// Records that a tested rule is faulty. False if there are no candidates.
     fn blame(&mut self, source: &Source, message: &str) -> bool {
         self.words = message.into();
         let convicted = match &mut self.search {
@@ -166,7 +165,7 @@ impl Rules {
         self.replaced = Some(id);
     }
 
-    /// The rules that the Envoy did not have, wherever in their route.
+    /// The rules that Envoy does not have yet, at any position in their route.
     fn suspects(&self, source: &Source) -> Vec<RuleId> {
         let had = self.taken.as_ref().map(Form::rules).unwrap_or_default();
         let mut by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
@@ -182,7 +181,7 @@ impl Rules {
         suspects.map(|(id, _)| id.clone()).collect()
     }
 
-    /// The dropped rules, once all is known and the Envoy serves so; nothing where that was told already.
+    /// The dropped rules, once the search is over and Envoy serves the result. `None` if already reported.
     pub(crate) fn news(&mut self) -> Option<DroppedRules> {
         let undecided = self.search.is_some() || self.replaced.is_some() || !self.doubted.is_empty();
         let version = |form: &Option<Form>| form.as_ref().map(|form| Arc::clone(&form.resource.version));
@@ -202,7 +201,7 @@ impl RuleIsolation for Rules {
         }
         loop {
             let form = self.ask(whole, source);
-            // What it has needs no asking.
+            // A variant that Envoy already has need not be sent.
             if has != Some(&form.version) || !self.ack(&form.version) {
                 return form;
             }
@@ -288,7 +287,7 @@ impl RuleIsolation for Rules {
 }
 
 impl Form {
-    /// The rules as they stand in it.
+    /// The rules of this variant.
     fn rules(&self) -> BTreeMap<RuleId, Arc<Rule>> {
         let own = |(id, rule): (&RuleId, &Arc<Rule>)| {
             let rule = self.instead.get(id).map_or_else(|| Some(Arc::clone(rule)), Clone::clone);

@@ -1,7 +1,8 @@
-//! CORS preflight requests, which come before everything else of a virtual host.
+//! Routes for CORS preflight requests, which precede all others of a virtual host.
 //!
-//! A preflight request is for the rule of the request that it announces, whoever takes OPTIONS. Where that rule has CORS it
-//! answers; where it has none, the request is one like any other, and no rule with CORS that is tried later may answer it.
+//! A preflight belongs to the rule of the request that it announces, regardless of which rule matches OPTIONS. If
+//! that rule has CORS, it responds. Otherwise the preflight is routed like any other request, and no later rule
+//! with CORS may respond to it.
 
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -16,7 +17,7 @@ use crate::values::{matcher, regex};
 
 const OPTIONS: &str = "OPTIONS";
 
-/// The routes for preflight requests, by what they announce.
+/// The routes for preflight requests.
 pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
     let each = decisive(ordered).into_iter().flat_map(|index| {
         let (earlier, rest) = ordered.split_at(index);
@@ -32,8 +33,8 @@ pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
     each.collect()
 }
 
-/// The places of the matches that decide on preflight requests: those that answer them, and those before them that do not and
-/// have paths in common with one that decides.
+/// The indexes of the matches that affect preflights: those with CORS, and earlier ones without it whose paths
+/// overlap an affecting one.
 fn decisive(ordered: &[Ordered<'_>]) -> Vec<usize> {
     let mut decisive: Vec<(usize, &Match)> = Vec::new();
     for (index, announced) in ordered.iter().enumerate().rev() {
@@ -46,13 +47,12 @@ fn decisive(ordered: &[Ordered<'_>]) -> Vec<usize> {
     decisive.into_iter().rev().map(|(index, _)| index).collect()
 }
 
-/// What a rule answers preflight requests by: it has the filter, and no fault for which it answers with an error.
+/// A rule's CORS filter, unless the rule fails every request.
 pub(super) fn answering(rule: &Rule) -> Option<&Cors> {
     rule.cors().filter(|_| !matches!(rule.action, Action::Fail(_)))
 }
 
-/// The routes for preflight requests that announce what a match takes by which none is answered: those that take them as
-/// requests like any other.
+/// The routes for preflights that announce a match without CORS. They are routed like ordinary OPTIONS requests.
 fn plain(
     earlier: &[Ordered<'_>],
     announced: &Ordered<'_>,
@@ -61,7 +61,7 @@ fn plain(
 ) -> Vec<Route> {
     let wanted = announced.matched;
     let overlap = |other: &&Ordered<'_>| meet(&wanted.path, &other.matched.path);
-    // Of earlier matches those have been asked that take more than OPTIONS, or ask for more than is announced.
+    // Earlier matches were already tried, except those for OPTIONS alone.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
     let takes = |other: &&Ordered<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
     let rest = std::iter::once(announced).chain(later).filter(takes);
@@ -85,7 +85,7 @@ fn plain(
     routes
 }
 
-/// A route for those of its requests alone that are announced so; none where no expression says so.
+/// Restricts a route to preflights with this announcement. `None` if no regular expression can express that.
 fn both(route: Route, of: Option<&Match>, wanted: &Match, announcement: &RouteMatch) -> Option<Route> {
     let mut route = route;
     let matched = route.r#match.as_mut()?;
@@ -98,22 +98,22 @@ fn both(route: Route, of: Option<&Match>, wanted: &Match, announcement: &RouteMa
     Some(route)
 }
 
-/// Whether a match takes every request for the paths of another.
+/// Whether a match accepts every request for the paths of another.
 fn takes_all(taker: &Match, wanted: &Match) -> bool {
     taker.headers.is_empty() && taker.query.is_empty() && covers(&taker.path, &wanted.path)
 }
 
-/// Whether two have paths in common, as far as can be told.
+/// Whether two path matches may overlap.
 fn meet(one: &PathMatch, other: &PathMatch) -> bool {
     match (one, other) {
-        // No preflight request is a call.
+        // A preflight is never a gRPC call.
         (PathMatch::Call(_), _) | (_, PathMatch::Call(_)) => false,
         (PathMatch::Regex(_), _) | (_, PathMatch::Regex(_)) => true,
         _ => covers(one, other) || covers(other, one),
     }
 }
 
-/// Whether every path of `narrow` is one of `broad`.
+/// Whether `broad` matches every path that `narrow` does.
 fn covers(broad: &PathMatch, narrow: &PathMatch) -> bool {
     let is_below = |path: &str, above: &str| {
         path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

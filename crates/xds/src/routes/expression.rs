@@ -1,7 +1,7 @@
-//! Regular expressions for a part of a text, written so that they match it within the whole.
+//! Rewrites a regular expression for a path or query value into one for the whole `:path` header.
 //!
-//! Envoy's trees see `:path` alone, in which a query follows the path, and no query parameter decoded. An expression for the
-//! part is taken to pieces and written anew from sets of bytes, each of which is what it may be within the whole.
+//! Envoy's match trees see only `:path`, including the undecoded query. So the expression is parsed and rebuilt
+//! from byte sets, each adjusted to how those bytes may appear in `:path`.
 
 #[cfg(test)]
 mod tests;
@@ -10,16 +10,16 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, Repetition};
 
-/// What no text matches.
+/// An expression that matches nothing.
 const NEVER: &str = r"[^\x00-\x{10FFFF}]";
 
-/// An expression for a path, which has no query; nothing where it asks for an end of the path in its middle.
+/// An expression for a path that cannot match into the query. `None` if it has an anchor in the middle.
 pub(super) fn of_path(pattern: &str) -> Option<String> {
     without(pattern, b"?")
 }
 
-/// The same at the start of `:path`, where an end in the middle can be written too: it takes the query, after which only the
-/// empty text matches. Nothing where the ends of words are asked for as well, for the query would decide these.
+/// The same at the start of `:path`, where an end anchor in the middle can be expressed too: it consumes the query,
+/// after which only the empty string matches. `None` if it also has word boundaries, which the query would affect.
 pub(super) fn of_whole_path(pattern: &str) -> Option<String> {
     of_path(pattern).or_else(|| {
         let hir = parsed(pattern).filter(|hir| !hir.properties().look_set().contains_word())?;
@@ -29,14 +29,14 @@ pub(super) fn of_whole_path(pattern: &str) -> Option<String> {
     })
 }
 
-/// The ASCII text with which every match of a pattern begins.
+/// The ASCII prefix of every match of a pattern.
 pub(super) fn literal_prefix(pattern: &str) -> String {
     let prefixes = parsed(pattern).map(|hir| Extractor::new().extract(&hir));
     let prefix = prefixes.as_ref().and_then(|prefixes| prefixes.longest_common_prefix()).unwrap_or_default();
     prefix.iter().take_while(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
 }
 
-/// [`of_path`] for one element of a path.
+/// [`of_path`] for one path segment.
 pub(super) fn of_element(pattern: &str) -> Option<String> {
     without(pattern, b"/?")
 }
@@ -50,22 +50,22 @@ fn other_bytes(bytes: &ClassBytes, excluded: &[u8]) -> String {
     if raw.is_empty() { NEVER.to_owned() } else { raw }
 }
 
-/// An expression for the value of a query parameter, whose bytes may be escaped; nothing as for paths, or where it asks for
-/// the ends of words.
+/// An expression for a query value whose bytes may be percent-encoded. `None` if it has an anchor in the middle, or
+/// word boundaries.
 pub(super) fn of_parameter(pattern: &str) -> Option<String> {
     let asks_for_words = parsed(pattern)?.properties().look_set().contains_word();
     (!asks_for_words).then(|| written(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
 }
 
-/// A text whose bytes may be escaped, but for those that are not themselves unless they are.
+/// An expression for a literal whose bytes may be percent-encoded. Those in `special` must be.
 pub(super) fn of_text(text: &[u8], special: &[u8]) -> String {
     (0..text.len()).filter_map(|at| of_byte(text, at, special)).collect()
 }
 
-/// A byte of a text.
+/// The same for one byte of a literal.
 pub(super) fn of_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> {
     let byte = *text.get(at)?;
-    // A percent sign is itself where it begins no escape.
+    // A percent sign is literal unless it starts an escape.
     let is_digit = |at: usize| text.get(at).is_some_and(u8::is_ascii_hexdigit);
     let begins_escape = byte == b'%' && is_digit(at + 1) && is_digit(at + 2);
     let one = ClassBytes::new([ClassBytesRange::new(byte, byte)]);
@@ -73,7 +73,8 @@ pub(super) fn of_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> 
     Some(encoded(&one, special))
 }
 
-/// Any byte but one, in any way but those of `special`. A percent sign begins an escape here.
+/// Any byte except one, raw or percent-encoded. Those in `special` must be encoded, and a percent sign always
+/// starts an escape.
 pub(super) fn other_than(byte: u8, special: &[u8]) -> String {
     let mut others = ClassBytes::new([ClassBytesRange::new(byte, byte)]);
     others.negate();
@@ -90,17 +91,17 @@ fn written(pattern: &str, set: &dyn Fn(&ClassBytes) -> String) -> Option<String>
     Some(out)
 }
 
-/// Where an expression stands.
+/// The position of a subexpression.
 #[derive(Clone, Copy)]
 enum Position {
-    /// In a part of the text, perhaps at the beginning of that or at its end.
+    /// Within a part of `:path`, possibly at the part's start or end.
     Part { first: bool, last: bool },
-    /// Anywhere in a path that begins the text.
+    /// Anywhere in a path at the start of `:path`.
     Whole,
 }
 
 impl Position {
-    /// That of one of its pieces.
+    /// The position of one of its children.
     fn piece(self, is_first: bool, is_last: bool) -> Position {
         match self {
             Position::Part { first, last } => {
@@ -110,7 +111,7 @@ impl Position {
         }
     }
 
-    /// How the beginning or the end is asked for here, if it can be.
+    /// How to write an anchor at this position, if possible.
     fn anchor(self, look: Look) -> Option<&'static str> {
         match (self, look) {
             (Position::Part { first, .. }, Look::Start | Look::StartLF) => first.then_some(""),
@@ -156,7 +157,7 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &m
     Some(())
 }
 
-/// Writes an expression in one piece.
+/// Writes an expression as a non-capturing group.
 fn grouped(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &mut String) -> Option<()> {
     out.push_str("(?:");
     write(hir, set, ends, out)?;
@@ -171,7 +172,7 @@ fn times(Repetition { min, max, .. }: &Repetition) -> String {
     }
 }
 
-/// Bytes as they are or as escapes (RFC 3986 §2.1), but for those that have to be escapes.
+/// Matches these bytes raw or percent-encoded (RFC 3986 §2.1). Those in `special` must be encoded.
 fn encoded(bytes: &ClassBytes, special: &[u8]) -> String {
     let raw = ranges(bytes, |byte| byte.is_ascii() && !special.contains(&byte));
     let escapes: Vec<String> = (0..16u8)
@@ -201,7 +202,7 @@ fn digits(values: &[u8]) -> String {
     format!("[{}]", both.collect::<String>())
 }
 
-/// Those of the bytes that may be there, as a class; empty if none may.
+/// A character class of the bytes that `may` allows. Empty if there are none.
 fn ranges(bytes: &ClassBytes, may: impl Fn(u8) -> bool) -> String {
     let there: Vec<u8> = (0..=u8::MAX).filter(|byte| contains(bytes, *byte) && may(*byte)).collect();
     let runs = there.chunk_by(|one, next| one + 1 == *next);

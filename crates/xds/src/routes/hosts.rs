@@ -1,7 +1,8 @@
-//! Which hosts a port's listeners take, as Envoy's domains tell them apart.
+//! Hostnames as the domains of Envoy's virtual hosts.
 //!
-//! Envoy picks the one virtual host with the most specific domain and looks no further. So every hostname under which something
-//! may differ is a domain, and its virtual host holds the rules of all broader hostnames too ([`super::layout`]).
+//! Envoy selects the one virtual host with the most specific domain and never falls back. So every hostname that
+//! may be routed differently is a domain, and its virtual host includes the rules of all broader hostnames
+//! ([`super::layout`]).
 
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
@@ -11,7 +12,7 @@ use portcullis_model::{HostPattern, Listener};
 /// The hostnames of the listeners that share a port.
 pub(crate) type Hostnames<'m> = HashSet<&'m HostPattern>;
 
-/// The domain by which Envoy finds a hostname; none for an IP address, which as a hostname matches nothing.
+/// Envoy's domain for a hostname. `None` for an IP address, which matches nothing as a hostname.
 pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
     match pattern {
         HostPattern::Any => Some("*".to_owned()),
@@ -21,14 +22,15 @@ pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
     }
 }
 
-/// A domain as `Host` may have it: a dot at the end is the same host, and would else be one of a broader listener.
+/// A domain with and without a trailing dot. The dotted form is the same host, and would otherwise match a broader
+/// listener.
 pub(super) fn spellings(domain: String) -> Vec<String> {
     let rooted = (domain != "*").then(|| format!("{domain}."));
     std::iter::once(domain).chain(rooted).collect()
 }
 
-/// The hostnames under which a listener may answer differently, sorted: its own and those of its routes within it, without
-/// those that a more specific one of `others` takes.
+/// The hostnames that a listener may route differently, sorted: its own and those of its routes, except those that
+/// belong to a more specific listener in `others`.
 pub(crate) fn patterns<'m>(
     listener: &'m Listener,
     hostnames: impl Iterator<Item = &'m HostPattern>,

@@ -1,4 +1,4 @@
-//! The routes of a listener by hostname, so that those of one host are found without a look at all others.
+//! A listener's routes, indexed by hostname.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use portcullis_model::{HostPattern, Listener, Route};
 
 use super::tree;
 
-/// The routes that name one hostname, as they stand in the listener.
+/// The routes with one hostname, in the listener's order.
 pub(super) struct HostRoutes<'r> {
     pub(super) hostname: &'r HostPattern,
     pub(super) grpc: Vec<&'r Arc<Route>>,
     pub(super) http: Vec<&'r Arc<Route>>,
-    /// How many matches they have together.
+    /// Their total number of matches.
     pub(super) matches: usize,
     /// Whether one of these matches cannot be part of a match tree.
     pub(super) needs_list: bool,
@@ -53,12 +53,12 @@ impl<'r> Index<'r> {
         Index(index)
     }
 
-    /// The hostnames that routes name, in no order.
+    /// The hostnames of all routes, unordered.
     pub(super) fn hostnames(&self) -> impl Iterator<Item = &'r HostPattern> {
         self.0.keys().copied()
     }
 
-    /// The routes of the hostnames that take all hosts of a pattern, the most specific hostname first.
+    /// The routes of every hostname that covers a pattern, most specific first.
     pub(super) fn covering(&self, pattern: &HostPattern) -> Vec<&HostRoutes<'r>> {
         pattern.covering().filter_map(|hostname| self.0.get(&hostname)).collect()
     }

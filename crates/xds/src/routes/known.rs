@@ -1,4 +1,4 @@
-//! Virtual hosts as they were made last, so that a change of one is not the work of all.
+//! A cache of encoded virtual hosts, so that a change rebuilds only those that it touches.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::{Upstreams, UsedClusters, renew};
 
 #[cfg(test)]
 thread_local! {
-    /// How many virtual hosts this thread has made.
+    /// How many virtual hosts this thread has built.
     pub(crate) static HOSTS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
@@ -22,30 +22,30 @@ pub(crate) struct KnownHosts(HashMap<ListenerId, OfListener>);
 /// The virtual hosts of a listener.
 #[derive(Debug)]
 struct OfListener {
-    /// It, as far as they follow from it whatever their hostnames are.
+    /// The listener's settings that all its virtual hosts depend on.
     bare: Listener,
     hosts: HashMap<HostPattern, KnownHost>,
 }
 
-/// A virtual host in its encoded form, and what it follows from beside its listener.
+/// An encoded virtual host, and its inputs other than the listener.
 #[derive(Debug)]
 struct KnownHost {
     hostnames: Vec<HostPattern>,
     is_list: bool,
-    /// The routes that it holds, in the order in which they are looked at.
+    /// Its routes, in matching order.
     routes: Vec<Arc<Route>>,
     used: UsedClusters,
     encoded: Bytes,
 }
 
-/// The virtual hosts of one listener while they are made once more. Those that are not asked for are forgotten.
+/// Rebuilds the virtual hosts of one listener. Those that are not requested are evicted.
 pub(super) struct Renewal<'k> {
     hosts: &'k mut HashMap<HostPattern, KnownHost>,
     before: HashMap<HostPattern, KnownHost>,
 }
 
 impl KnownHosts {
-    /// Begins with the virtual hosts of a listener: with what is known of them, if it is as it was but for its routes.
+    /// Starts rebuilding a listener. Its cached virtual hosts are kept if only its routes changed.
     pub(super) fn renew(&mut self, listener: &Listener) -> Renewal<'_> {
         let bare = bare(listener);
         let empty = || OfListener { bare: bare.clone(), hosts: HashMap::new() };
@@ -57,7 +57,7 @@ impl KnownHosts {
         Renewal { hosts: &mut known.hosts, before }
     }
 
-    /// Forgets the virtual hosts of listeners that are none of these.
+    /// Evicts the virtual hosts of all other listeners.
     pub(super) fn keep(&mut self, listeners: &[Arc<Listener>]) {
         let ids: HashSet<&ListenerId> = listeners.iter().map(|listener| &listener.id).collect();
         self.0.retain(|id, _| ids.contains(id));
@@ -65,7 +65,7 @@ impl KnownHosts {
 }
 
 impl Renewal<'_> {
-    /// The virtual host of a group that begins with `pattern`: as it is known, or as `make` makes it.
+    /// The virtual host of the group whose first hostname is `pattern`, from the cache or from `make`.
     pub(super) fn host(
         &mut self,
         pattern: &HostPattern,
@@ -88,7 +88,7 @@ impl Renewal<'_> {
         let encoded = make(&own);
         let lacks = own.lacks();
         let (used, shared) = own.used();
-        // What is not there now may be there later, and what was made for the host holds endpoints.
+        // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
         if !lacks && shared.is_empty() {
             let made = KnownHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
@@ -104,7 +104,8 @@ impl Renewal<'_> {
     }
 }
 
-/// A listener without its routes, of which each virtual host has its own, and without its TLS, which is nothing of theirs.
+/// A listener without its routes, which are compared per virtual host, and without TLS settings, which do not
+/// affect them.
 fn bare(listener: &Listener) -> Listener {
     Listener {
         protocol: ListenerProtocol::Http,

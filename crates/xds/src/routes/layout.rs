@@ -17,7 +17,7 @@ use crate::limits::{INHERITED_PER_HOST, INHERITED_PER_LISTENER, LIST_COPIES};
 pub(super) struct Layout<'i> {
     /// In the order of their first hostnames.
     pub(super) groups: Vec<HostGroup<'i>>,
-    /// Whether lists would pass [`LIST_COPIES`]. There are none then, and matches that need one are answered with 500.
+    /// Whether route lists would exceed [`LIST_COPIES`]. Then none is used, and matches that need one respond 500.
     pub(super) exceeds_limit: bool,
 }
 
@@ -27,7 +27,7 @@ pub(super) struct HostGroup<'i> {
     pub(super) hostnames: Vec<&'i HostPattern>,
     /// The routes for any of them, the most specific hostname first.
     pub(super) routes: Vec<&'i HostRoutes<'i>>,
-    /// Whether it is one hostname whose routes have to be a list, however many they are.
+    /// Whether it is a single hostname whose routes must be a list, regardless of their number.
     pub(super) is_list: bool,
 }
 
@@ -61,7 +61,8 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     if hosts.iter().map(Host::inherited).sum::<usize>() <= INHERITED_PER_LISTENER {
         return hosts.into_iter().map(HostGroup::of).collect();
     }
-    // A wildcard stands directly before the hostnames below it, so a group inherits only what its first hostname does.
+    // A wildcard sorts directly before the hostnames that it covers, so a group inherits only what its first
+    // hostname does.
     hosts.sort_by_cached_key(|host| tree::reversed(host.hostname));
     let mut hosts = hosts.into_iter();
     let mut groups = Vec::new();
@@ -107,8 +108,8 @@ impl Host<'_> {
         self.routes.iter().any(|routes| routes.needs_list)
     }
 
-    /// At most how many matches its list repeats: inherited ones, and for CORS all of them once for each match that may
-    /// leave a preflight request to later ones ([`super::announced`]).
+    /// An upper bound on the matches that its list copies: the inherited ones, and with CORS all matches once for
+    /// each match that may pass a preflight on to later ones ([`super::announced`]).
     fn list_copies(&self) -> usize {
         let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
         if rules().all(|rule| rule.cors().is_none()) {

@@ -1,4 +1,4 @@
-//! What a request must be like.
+//! Route matches.
 
 use std::borrow::Cow;
 
@@ -14,14 +14,14 @@ use super::shape::Route;
 use super::{expression, query};
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
-/// The match of a rule, as Envoy's routes have it.
+/// A rule's match as an Envoy `RouteMatch`.
 pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
     let method = wanted.method.as_ref().map(|method| header(":method", exact(method)));
     let headers = wanted.headers.iter().map(|wanted| match wanted.name.as_str() {
         "host" => header(":authority", value_match(&wanted.value)),
         name => header(name, value_match(&wanted.value)),
     });
-    // By an expression, and as Envoy compares them where there is none.
+    // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.
     let (expressed, compared): (Vec<_>, Vec<_>) = wanted
         .query
         .iter()
@@ -48,19 +48,19 @@ pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
     }
 }
 
-/// What makes a request a gRPC call. Envoy's own test knows fewer types, and not gRPC-Web's.
+/// Matches gRPC calls. Envoy's own test covers fewer content types, and not gRPC-Web.
 pub(crate) fn is_call() -> HeaderMatcher {
     let kind = matcher(MatchPattern::Prefix("application/grpc".to_owned()));
     header("content-type", StringMatcher { ignore_case: true, ..kind })
 }
 
-/// That a path names a service and a method, where an expression would take an empty name too.
+/// Requires a non-empty service and method, if the rule's expressions would also match empty ones.
 fn has_names(call: &CallMatch) -> Option<HeaderMatcher> {
     let takes_empty = call.service.iter().chain(&call.method).any(|name| name.takes(b""));
     takes_empty.then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
 }
 
-/// Every request.
+/// Matches every request.
 pub(crate) fn everything() -> RouteMatch {
     let path_specifier = Some(PathSpecifier::Prefix(String::new()));
     RouteMatch { path_specifier, ..RouteMatch::default() }
@@ -74,7 +74,7 @@ pub(crate) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
     }
 }
 
-/// A route for those of its requests alone that have a header.
+/// Restricts a route to requests that also match a header.
 pub(crate) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.headers.push(by.clone());
@@ -82,12 +82,12 @@ pub(crate) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
     route
 }
 
-/// A path in the form in which requests have it once Envoy has normalised theirs.
+/// A path, normalized as Envoy normalizes request paths.
 pub(crate) fn canonical(path: &str) -> Cow<'_, str> {
     canonical_path(path).unwrap_or(Cow::Borrowed(path))
 }
 
-/// A prefix without its final slash; the root is empty.
+/// A prefix without its trailing slash. The root is empty.
 pub(crate) fn prefix(path: &str) -> String {
     let path = canonical(path);
     path.strip_suffix('/').unwrap_or(&path).to_owned()
@@ -105,7 +105,7 @@ fn path(wanted: &PathMatch) -> PathSpecifier {
     }
 }
 
-/// The paths of a pattern, each with its query, as an expression; none where no expression says so.
+/// A path pattern as a regular expression for `:path`, including the query. `None` if it cannot be expressed.
 pub(crate) fn pattern_expression(pattern: &str) -> Option<String> {
     Some(with_query(&expression::of_whole_path(pattern)?))
 }
@@ -114,7 +114,7 @@ fn with_query(path: &str) -> String {
     format!(r"{path}(?:\?.*)?")
 }
 
-/// The paths of a match, each with its query, as an expression; none where no expression says so.
+/// The same for any path match.
 pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
     match path(wanted) {
         PathSpecifier::Path(path) => Some(with_query(&quoted(&path))),
@@ -125,7 +125,7 @@ pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
     }
 }
 
-/// The path of gRPC calls: service and method, between which the last slash stands.
+/// The path of a gRPC call. The last slash separates service and method.
 fn call(wanted: &CallMatch) -> PathSpecifier {
     match (&wanted.service, &wanted.method) {
         (None, None) => PathSpecifier::Prefix(String::new()),
@@ -140,7 +140,7 @@ fn call(wanted: &CallMatch) -> PathSpecifier {
     }
 }
 
-/// A name as a part of the path, in which `^` and `$` of its expression would match nothing.
+/// A service or method name as part of a path expression, where its own `^` and `$` would never match.
 fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String>) -> String {
     match wanted {
         None => any.to_owned(),
@@ -151,7 +151,7 @@ fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<Stri
     }
 }
 
-/// A text as a regular expression that matches it alone.
+/// Escapes a literal for use in a regular expression.
 pub(crate) fn quoted(text: &str) -> String {
     let special = |c: char| r"\.+*?()|[]{}^$".contains(c);
     text.chars().flat_map(|c| special(c).then_some('\\').into_iter().chain([c])).collect()

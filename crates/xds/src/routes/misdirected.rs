@@ -1,4 +1,4 @@
-//! Requests that come over the wrong connection, and are answered with 421.
+//! Responds 421 to requests that arrive on another listener's connection.
 
 use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use portcullis_model::Listener;
@@ -9,11 +9,11 @@ use crate::filters::chain;
 use crate::names;
 use crate::values::exact;
 
-/// The header that names the listener whose filter chain took the connection: TLS listeners share route tables. The chain sets it
-/// before anything else, whatever the client sends, and no backend sees it.
+/// Names the listener whose filter chain accepted the connection, because TLS listeners share route tables. It
+/// overwrites any client value before routing, and is removed before the backend.
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 
-/// The first route of each virtual host of a TLS listener: it takes the requests of other listeners' connections.
+/// The first route of each virtual host of a TLS listener. It matches requests on other listeners' connections.
 pub(super) fn of_other_listeners(listener: &Listener) -> shape::Route {
     let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
     let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };

@@ -1,16 +1,16 @@
-//! Query parameters, by an expression over `:path`: Envoy compares them as they are written and we decoded, and its trees do
-//! not know them.
+//! Query parameter matches, as regular expressions over `:path`. Envoy's own matcher does not decode parameters,
+//! and match trees do not support it.
 
 use portcullis_model::{QueryMatch, ValueMatch};
 
 use super::expression::{of_byte, of_parameter, of_text, other_than};
 
-/// What ends a name.
+/// The bytes that end a name.
 const NAME: &[u8] = b"&=#";
-/// What ends a value.
+/// The bytes that end a value.
 const VALUE: &[u8] = b"&#";
 
-/// The paths with queries whose first parameter of the name is as wanted; nothing where no expression says so.
+/// Matches a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be expressed.
 pub(super) fn expression(wanted: &QueryMatch) -> Option<String> {
     let name = wanted.name.as_bytes();
     let value = match &wanted.value {
@@ -25,8 +25,8 @@ pub(super) fn expression(wanted: &QueryMatch) -> Option<String> {
     Some(format!(r"[^?]*\?(?:(?:{before})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
 }
 
-/// The names that are not this one: they end before it does, differ at some byte, or go on after it. A percent sign that
-/// begins no escape is itself.
+/// Matches every other name: shorter, different at some byte, or longer. A percent sign that starts no escape is
+/// literal.
 fn others(name: &[u8]) -> String {
     let longer = "[^&=]+".to_owned();
     (0..name.len()).rev().fold(longer, |rest, at| {

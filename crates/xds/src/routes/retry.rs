@@ -1,7 +1,8 @@
-//! What is tried again.
+//! Retry policies.
 //!
-//! Most rules say nothing of it. Their policy stands at the cluster: at each route it would be half of a table, and a third of
-//! the time in which Envoy takes a change. A cluster's policy wins over a route's, so that other rules have a cluster without.
+//! Most rules have the default policy, which is set on the cluster: on each route it would be half of a table's
+//! size, and a third of Envoy's time to apply a change. A cluster's policy overrides a route's, so other rules use
+//! a cluster variant without one.
 
 use std::time::Duration;
 
@@ -14,31 +15,31 @@ use portcullis_model::{Retry, Rule, Timeouts};
 
 use crate::values::{any, duration, number};
 
-/// What is tried again in any case: connections that could not be made, and requests that a backend refused unprocessed.
+/// Always retried: connection failures, and streams that the backend refused without processing them.
 const UNPROCESSED: &str = "connect-failure,refused-stream";
 
-/// How often Envoy draws for an endpoint that was not tried before. The one that has just failed has the fewest requests, and so
-/// is drawn most: of two, three times in four.
+/// How often Envoy reselects to find an untried endpoint. The one that just failed has the fewest requests, so it
+/// is selected most often: three times in four if there are two.
 const DRAWS: i64 = 50;
 
-/// What Envoy does unless it is told otherwise, which is not said.
+/// Envoy's defaults, which are left out of the configuration.
 const ENVOYS_ATTEMPTS: u32 = 1;
 const ENVOYS_BACKOFF: Duration = Duration::from_millis(25);
 
-/// The longest pause, in bases; Envoy's own is the same.
+/// The maximum backoff as a multiple of the base, as in Envoy's default.
 const LONGEST: u32 = 10;
 
-/// Whether a rule's policy is [`usual`].
+/// Whether a rule has the default policy.
 pub(super) fn is_usual(rule: &Rule) -> bool {
     rule.retry.is_none() && rule.timeouts.backend_request.is_none()
 }
 
-/// A connection that cannot be made is followed by one to another endpoint.
+/// The default policy: one retry on another endpoint after a connection failure.
 pub(crate) fn usual() -> RetryPolicy {
     policy(None, &Timeouts::default())
 }
 
-/// The policy of a rule's routes, unless its clusters have it.
+/// The policy of a rule's routes. `None` if its clusters have it.
 pub(super) fn own(rule: &Rule) -> Option<RetryPolicy> {
     (!is_usual(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
 }
@@ -65,7 +66,7 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
 }
 
 fn pauses(backoff: Duration) -> RetryBackOff {
-    // Envoy's pauses have whole milliseconds, of which there must be one.
+    // Envoy's backoff is in whole milliseconds, and at least one.
     let base = backoff.max(Duration::from_millis(1));
     RetryBackOff {
         base_interval: Some(duration(base)),

@@ -1,4 +1,5 @@
-//! One match of a rule, as Envoy's routes: mostly one, and one more for each kind of request that is answered otherwise.
+//! Translates one match of a rule into Envoy routes: usually one, plus one for each kind of request that is handled
+//! differently.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::route_action::{
@@ -44,23 +45,23 @@ pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
     filters::expand_routes(rule, routes)
 }
 
-/// What a match is called.
+/// The name of a match's routes.
 pub(super) fn name(ordered: &Ordered<'_>) -> String {
     let id = &ordered.rule.id;
     format!("{}/{}/{}", id.route, id.index, ordered.match_index)
 }
 
-/// What answers every request with a status.
+/// A route that responds to every request with this status.
 pub(super) fn catching(status: u16) -> Route {
     answering(Route { r#match: Some(matching::everything()), ..Route::default() }, status)
 }
 
-/// The response to requests that no rule takes.
+/// The route for requests that match no rule.
 pub(super) fn not_found(site: &Site<'_>) -> Route {
     exempt(catching(404), site)
 }
 
-/// A route that serves no rule, so that the spelling of its requests' paths is not checked.
+/// Exempts a route that serves no rule from the ambiguous path check.
 pub(super) fn exempt(route: Route, site: &Site<'_>) -> Route {
     Route { metadata: ambiguous_paths::exempt(site.listener), ..route }
 }
@@ -70,7 +71,7 @@ fn answering(route: Route, status: u16) -> Route {
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
 
-/// The rule's changes of the answer's headers, where no backend adds to them.
+/// Applies the rule's response header changes to a route without a backend.
 fn with_headers(mut route: Route, rule: &Rule) -> Route {
     let response = HeaderSettings::new(rule, &[]).response;
     route.response_headers_to_add = response.to_add();
@@ -91,7 +92,7 @@ fn forwarding(
         [] => vec![answering(base, 503)],
         [only] => vec![single(base, rule, only, ordered, site)],
         several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {
-            // A cluster's share has no path of its own at Envoy; a route has.
+            // Envoy can rewrite the path per route, but not per weighted cluster.
             split::by_share(several, |backend, fraction| {
                 let mut route = single(base.clone(), rule, backend, ordered, site);
                 route.r#match =
@@ -103,7 +104,7 @@ fn forwarding(
     }
 }
 
-/// All requests to one backend.
+/// A route to a single backend.
 fn single(
     base: Route,
     rule: &Rule,
@@ -125,7 +126,7 @@ fn single(
     }
 }
 
-/// Each backend its share, with the changes of rule and backend together.
+/// A route to weighted backends, each with the rule's and its own header changes.
 fn weighted(
     base: Route,
     rule: &Rule,
@@ -152,12 +153,12 @@ fn weighted(
     Route { action: Some(Action::Route(action)), ..base }
 }
 
-/// What all backends of a rule have in common.
+/// The parts of the action that do not name a cluster.
 fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_>) -> RouteAction {
     let router = RouterSettings::new(rule, backend, &ordered.matched.path, site);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
-        // Envoy's own default is 15 s; nothing asked for means no bound.
+        // Zero means no timeout. Envoy's default would be 15 s.
         timeout: Some(duration(rule.timeouts.request.unwrap_or_default())),
         retry_policy: retry::own(rule),
         request_mirror_policies: router.mirrors,
@@ -166,7 +167,7 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_
     }
 }
 
-/// The name of the cluster that a share goes to.
+/// The name of a backend's cluster.
 fn cluster(target: &Target, rule: &Rule, site: &Site<'_>) -> String {
     match target {
         Target::Cluster(key) => site.backend(key, rule),
@@ -175,7 +176,7 @@ fn cluster(target: &Target, rule: &Rule, site: &Site<'_>) -> String {
     }
 }
 
-/// A header that is set on answers, with Envoy's commands in its value.
+/// A header to set, whose value may contain Envoy's command operators.
 pub(crate) fn formatted(name: &str, value: &str) -> HeaderValueOption {
     use envoy_types::pb::envoy::config::core::v3::HeaderValue;
     use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;

@@ -1,4 +1,4 @@
-//! Route tables as they are encoded.
+//! Route tables with a deterministic encoding.
 //!
 //! These are the messages `RouteConfiguration`, `VirtualHost` and `Route` of Envoy's API, with the fields that we set and
 //! their numbers. The maps are sorted, so that equal tables have equal bytes; those of the generated types are not.
@@ -26,7 +26,7 @@ pub(super) use matcher::{
 pub(crate) struct RouteTable {
     #[prost(string, tag = "1")]
     pub(crate) name: String,
-    /// Each a [`VirtualHost`] in its encoded form, which stands there as bytes do.
+    /// Each is an encoded [`VirtualHost`]. On the wire, bytes and embedded messages are the same.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub(crate) virtual_hosts: Vec<Bytes>,
     #[prost(string, repeated, tag = "8")]
@@ -52,7 +52,7 @@ pub(crate) struct VirtualHost {
     pub(crate) virtual_clusters: Vec<VirtualCluster>,
     #[prost(btree_map = "string, message", tag = "15")]
     pub(crate) typed_per_filter_config: BTreeMap<String, Any>,
-    /// In the place of `routes`.
+    /// An alternative to `routes`.
     #[prost(message, optional, tag = "21")]
     pub(crate) matcher: Option<Matcher>,
 }
@@ -87,7 +87,7 @@ pub(crate) struct Route {
     pub(crate) name: String,
 }
 
-/// The choice `action` of a route. Its variants are of very different sizes, and there is one a route.
+/// A route's `action` oneof.
 #[derive(Clone, PartialEq, prost::Oneof)]
 #[allow(clippy::large_enum_variant, reason = "most routes hold the largest")]
 pub(crate) enum Action {

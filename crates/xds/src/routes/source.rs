@@ -1,4 +1,4 @@
-//! What a route table is made from, so that it can be made again with other rules in the place of some.
+//! The input of a route table, kept so that it can be rebuilt with some rules replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,31 +11,31 @@ use super::{KnownHosts, Scheme, Upstreams};
 use crate::backends::Backends;
 use crate::values::encode;
 
-/// What stands in the place of some rules: another one, or none.
+/// The replacement of each rule. `None` leaves the rule out.
 pub(crate) type Instead = BTreeMap<RuleId, Option<Arc<Rule>>>;
 
-/// Rules whose matches are [`super::widened()`] and answered with 500.
+/// Rules whose matches are [`super::widened()`] and respond 500.
 pub(crate) type WidenedRules = BTreeSet<RuleId>;
 
-/// What one route table follows from.
+/// The input of one route table.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) listeners: Vec<Arc<Listener>>,
-    /// The hostnames of all listeners that share its port, where its own requests come over TLS.
+    /// For a TLS table, the hostnames of all listeners that share its port.
     pub(crate) others: Arc<[HostPattern]>,
     pub(crate) scheme: Scheme,
-    /// The clusters that it leads to.
+    /// The clusters that it uses.
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
 
 impl Source {
-    /// The rules, those of a route that several listeners take once.
+    /// The rules. A route attached to several listeners counts once.
     pub(crate) fn rules(&self) -> BTreeMap<&RuleId, &Arc<Rule>> {
         let routes = self.listeners.iter().flat_map(|listener| routes(listener));
         routes.flat_map(|route| &route.rules).map(|rule| (&rule.id, rule)).collect()
     }
 
-    /// The table, of whose virtual hosts some may be known.
+    /// Builds the table, reusing cached virtual hosts.
     pub(crate) fn table(
         &self,
         name: &Arc<str>,
@@ -45,7 +45,7 @@ impl Source {
         self.table_of(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
-    /// The same with other rules in the place of some, which may be of an `earlier` table.
+    /// The same with some rules replaced. The replacements may come from an `earlier` table.
     pub(crate) fn table_with(
         &self,
         name: &Arc<str>,

@@ -1,4 +1,4 @@
-//! Shares as routes of their own, where backends differ in what only a route has.
+//! Weighted backends as separate routes, for settings that Envoy has only per route.
 
 use envoy_types::pb::envoy::config::core::v3::RuntimeFractionalPercent;
 use envoy_types::pb::envoy::r#type::v3::FractionalPercent;
@@ -9,8 +9,8 @@ use super::shape::Route;
 
 const MILLION: u64 = 1_000_000;
 
-/// A route for each backend. Envoy draws one number a request and compares it with every route's threshold, so that the
-/// thresholds add up; the last one takes what is left. Shares are exact to a millionth.
+/// A route for each backend. Envoy draws one random number per request and compares it with each route's threshold,
+/// so thresholds are cumulative and the last route has none. Weights are exact to one millionth.
 pub(super) fn by_share(
     backends: &[&WeightedBackend],
     mut route: impl FnMut(&WeightedBackend, Option<RuntimeFractionalPercent>) -> Route,

@@ -16,29 +16,29 @@ use super::{
 use crate::ambiguous_paths::CheckedListeners;
 use crate::values::boolean;
 
-/// What Envoy adds for other Envoys.
+/// Headers that Envoy adds for other Envoys, which are removed.
 const ENVOYS_OWN: [&str; 2] = ["x-envoy-internal", "x-envoy-external-address"];
 
-/// How requests come.
+/// How requests arrive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scheme {
-    /// Whether over TLS.
+    /// Whether they arrive over TLS.
     pub(crate) tls: bool,
-    /// Added to the ports that redirects name.
+    /// Added to the ports in redirects.
     pub(crate) port_offset: u16,
 }
 
-/// What a table is made from.
+/// The input of a table.
 pub(super) struct Table<'t> {
     pub(super) listeners: &'t [Arc<Listener>],
-    /// The hostnames of all TLS listeners of the port, if these are some of them.
+    /// For a TLS table, the hostnames of all TLS listeners of the port.
     pub(super) port: &'t [HostPattern],
     pub(super) scheme: Scheme,
     pub(super) widened: &'t WidenedRules,
 }
 
 impl Table<'_> {
-    /// The table, of whose virtual hosts some may be known.
+    /// Builds the table, reusing cached virtual hosts.
     pub(super) fn build(&self, name: &str, upstreams: &Upstreams<'_>, known: &mut KnownHosts) -> RouteTable {
         known.keep(self.listeners);
         let own: Hostnames<'_> = self.listeners.iter().map(|listener| &listener.hostname).collect();
@@ -87,8 +87,8 @@ fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, others: &Hostnames<'
     Layout::of(hostnames.filter(|hostname| domain(hostname).is_some()), index)
 }
 
-/// The rules of a listener, each as its route and its index there, that have a match which is answered with 500 because its
-/// lists would be too large. `others` are the hostnames of the listeners that share its port and scheme.
+/// The route and index of each rule of a listener that has a match that responds 500, because route lists would be
+/// too large. `others` are the hostnames of the listeners that share its port and scheme.
 pub(crate) fn rules_over_limit(listener: &Listener, others: &Hostnames<'_>) -> Vec<(Origin, usize)> {
     let rules = listener.grpc_routes.iter().chain(&listener.routes).flat_map(|route| &route.rules);
     let concerned: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_hold)).collect();
@@ -98,7 +98,7 @@ pub(crate) fn rules_over_limit(listener: &Listener, others: &Hostnames<'_>) -> V
     concerned.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
 }
 
-/// The virtual host that answers 421 for the hostnames of listeners in other tables.
+/// The virtual host that responds 421 for the hostnames of listeners in other tables.
 fn of_other_tables<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
     let domains: Vec<String> = hostnames.filter_map(domain).flat_map(spellings).collect();
     let routes = vec![rule::catching(421)];

@@ -1,8 +1,8 @@
-//! Large virtual hosts as match trees, so that what a request costs does not grow with their routes or hostnames.
+//! Large virtual hosts as match trees, so that the cost of a request does not grow with the number of routes or
+//! hostnames.
 //!
-//! Envoy tries routes one after the other. A tree finds those of a path by its beginning instead, and goes on to shorter
-//! beginnings, and then to what is tried later, where nothing that it has found takes the request. So it means what the list
-//! means, if routes of different paths keep their order where they could take the same request.
+//! Envoy searches a route list linearly. A tree looks up the longest path prefix instead, and falls back to shorter
+//! prefixes and then to later steps. It is equivalent to the list as long as overlapping routes keep their order.
 
 mod hostnames;
 mod predicate;
@@ -24,17 +24,17 @@ use run::Run;
 
 pub(super) use hostnames::{authorities, reversed};
 
-/// The matches of the routes that name one hostname, in their order.
+/// The ordered matches of the routes with one hostname.
 pub(super) struct HostMatches<'r> {
     pub(super) hostname: &'r HostPattern,
-    /// Whether the hostname takes every request of the virtual host.
+    /// Whether the hostname covers every request of the virtual host.
     pub(super) covers_all: bool,
     pub(super) grpc: Vec<Ordered<'r>>,
     pub(super) http: Vec<Ordered<'r>>,
 }
 
-/// Whether a tree can ask what a match asks. It sees the path and the query as one header, within which some regular
-/// expressions with assertions cannot be rewritten.
+/// Whether a tree can express a match. It sees path and query as one header, for which some regular expressions
+/// with assertions cannot be rewritten.
 pub(super) fn can_hold(matched: &Match) -> bool {
     let asserts = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
@@ -49,8 +49,9 @@ pub(super) fn can_hold(matched: &Match) -> bool {
         || Wanted::of(&matching::route_match(matched)).is_some()
 }
 
-/// The tree of a virtual host, all of whose matches it [`can_hold`]: `first`, CORS preflight requests, GRPCRoutes, HTTPRoutes,
-/// and `last`. `hosts` are sorted, the most specific first; `is_shared` says that the virtual host has several hostnames.
+/// The tree of a virtual host whose matches it [`can_hold`]. It tries `first`, CORS preflights, GRPCRoutes,
+/// HTTPRoutes and `last`. `hosts` are sorted most specific first. `is_shared` means that the virtual host has
+/// several hostnames.
 pub(super) fn of(
     first: Option<Route>,
     hosts: &[HostMatches<'_>],
@@ -73,7 +74,7 @@ pub(super) fn of(
     })
 }
 
-/// What is tried if a predicate holds, or always.
+/// A matcher or action, with an optional predicate.
 struct Step {
     when: Option<Predicate>,
     then: OnMatch,
@@ -85,7 +86,7 @@ impl Step {
     }
 }
 
-/// The first of these steps that finds a route. It is one list, not a chain: Envoy reads messages to a depth of 100.
+/// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
     let is_final = |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(Then::Action(_)));
@@ -116,7 +117,7 @@ fn by_path(routes: &[Route]) -> Option<OnMatch> {
     first_of(runs.into_iter().flat_map(Run::steps))
 }
 
-/// What is tried together: a route, or routes that share requests by lot.
+/// One route, or several that split requests by weight.
 struct Entry {
     wanted: Wanted,
     action: TypedExtensionConfig,
@@ -128,7 +129,8 @@ impl Entry {
     }
 }
 
-/// The entries of a list. Should a route ask what a tree cannot, its requests must not reach a later one: all get 500.
+/// The entries of a route list. If a tree cannot express a route, its requests must not reach a later one, so all
+/// get 500.
 fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     let shares =
         |route: &Route| route.r#match.as_ref().is_some_and(|wanted| wanted.runtime_fraction.is_some());
@@ -140,7 +142,7 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     })
 }
 
-/// Routes as a tree leads to them: what they ask for is asked already, but for the lot.
+/// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold remains.
 fn action(group: &[Route]) -> TypedExtensionConfig {
     let bare = |route: &Route| {
         let lot = route.r#match.as_ref().and_then(|wanted| wanted.runtime_fraction.clone());
@@ -156,7 +158,7 @@ fn action(group: &[Route]) -> TypedExtensionConfig {
     TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(typed_config) }
 }
 
-/// A header of the request, or what HTTP/2 has such a name for.
+/// The matcher input for a request header or pseudo-header.
 fn header(name: &str) -> TypedExtensionConfig {
     let input = HttpRequestHeaderMatchInput { header_name: name.to_owned() };
     TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(&input)) }

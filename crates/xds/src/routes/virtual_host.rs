@@ -1,4 +1,4 @@
-//! One virtual host: a list of routes where they are few, else a match tree.
+//! One virtual host: a route list if it is small, otherwise a match tree.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ fn routing(
     if let ListenerFilters::Fail(failure) = &listener.filters {
         return (first.into_iter().chain([rule::catching(failure.status)]).collect(), None);
     }
-    // Filters are turned on with a route; every request has to have one, so that they are asked about it.
+    // Filters run only for requests that have a route, so listener filters need a catch-all route.
     let last = (!listener.filters.is_empty()).then(|| rule::not_found(site));
     if group.is_list || (group.hostnames.len() == 1 && all.len() <= LIST_ROUTES) {
         let routes = list(all, site);
@@ -89,7 +89,8 @@ fn list(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
     announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, site))).collect()
 }
 
-/// What counts the requests of each hostname. Envoy takes the first that matches, so the most specific come first.
+/// A virtual cluster for each hostname, for statistics. Envoy uses the first that matches, so the most specific
+/// come first.
 fn counters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
     let counter = |hostname: &&HostPattern| {
         let requests = match group.hostnames.len() {

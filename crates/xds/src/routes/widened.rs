@@ -1,5 +1,5 @@
-//! Matches that Envoy cannot evaluate, widened to ones that it can. Their requests are answered with 500, and so never reach a
-//! broader route.
+//! Matches that Envoy cannot evaluate, widened to ones that it can. They respond 500, so their requests never reach
+//! a broader route.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::matching::quoted;
 /// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
 const PREFIX_BYTES: usize = 32;
 
-/// A match that takes all requests of another, and has none of its regular expressions or query parameters.
+/// A match that covers all requests of another, without its regular expressions or query parameters.
 pub(crate) fn widened(matched: &Match) -> Match {
     let exact = |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
     let path = match &matched.path {
@@ -43,13 +43,14 @@ fn starting_with(prefix: &str) -> PathMatch {
     pattern.map_or_else(|| PathMatch::Prefix("".into()), PathMatch::Regex)
 }
 
-/// A rule with the matches of another that answers with 500.
+/// A rule with the same matches that responds 500.
 pub(crate) fn failing(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
     Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule.clone() }
 }
 
-/// What replaces some matches of a virtual host. Matches are ordered first and replaced then, so that each keeps its precedence.
+/// The replacements for some matches of a virtual host. Matches are replaced after they are ordered, so each keeps
+/// its precedence.
 pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<Match>>)>);
 
 impl<'r> WidenedMatches<'r> {
@@ -66,7 +67,7 @@ impl<'r> WidenedMatches<'r> {
         WidenedMatches(concerned.map(replaced).collect())
     }
 
-    /// A match, or what replaces it.
+    /// A match, or its replacement.
     pub(super) fn apply<'a>(&'a self, ordered: Ordered<'a>) -> Ordered<'a> {
         let Some((rule, matches)) = self.0.get(&ordered.rule.id) else { return ordered };
         match matches.get(ordered.match_index) {
@@ -80,7 +81,6 @@ impl<'r> WidenedMatches<'r> {
 mod tests {
     use super::*;
 
-    /// A regular expression gives way to the text with which all its paths begin.
     #[test]
     fn a_path_is_widened_to_its_literal_prefix() {
         for (pattern, expected) in [

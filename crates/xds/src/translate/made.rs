@@ -1,4 +1,4 @@
-//! What a resource was made from, so that it is not made again from the same.
+//! A cached resource with its input, so that it is not built again.
 
 use std::sync::Arc;
 
@@ -8,22 +8,22 @@ use portcullis_model::{HostPattern, Listener, Locality};
 use crate::backends::Backends;
 use crate::routes::{KnownHosts, Upstreams, UsedCluster, UsedClusters, renew, same};
 
-/// A listener or route table as it was made, and from what.
+/// A cached listener or route table.
 #[derive(Debug)]
 pub(super) struct Made {
     from: MadeFrom,
     pub(super) resource: Arc<Resource>,
-    /// The clusters that it leads to.
+    /// The clusters that it uses.
     pub(super) used: UsedClusters,
-    /// Those that were made for it.
+    /// The weighted UDP clusters generated for it.
     pub(super) shared: Vec<Arc<Resource>>,
-    /// The Secrets by which a listener validates clients.
+    /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
     /// The virtual hosts of a route table.
     hosts: KnownHosts,
 }
 
-/// What a resource follows from: its listeners, and the hostnames of the others that share its port.
+/// The input of a resource: its listeners, and the hostnames of the others on its port.
 #[derive(Debug)]
 pub(super) struct MadeFrom {
     pub(super) listeners: Vec<Arc<Listener>>,
@@ -31,8 +31,8 @@ pub(super) struct MadeFrom {
 }
 
 impl Made {
-    /// The one that is known, if that was made from the same and no cluster was made that holds endpoints; else another, with
-    /// what is known of its virtual hosts.
+    /// Reuses `known` if its input is unchanged and it has no generated cluster, which would hold endpoints.
+    /// Otherwise builds a new one, reusing its cached virtual hosts.
     pub(super) fn anew(
         known: Option<Made>,
         from: MadeFrom,
@@ -66,7 +66,7 @@ impl MadeFrom {
 }
 
 impl UsedCluster {
-    /// Whether it is the same cluster, to which the same certificate is shown and of which the same is counted.
+    /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
     pub(super) fn is(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
             && same(&self.client, &other.client)

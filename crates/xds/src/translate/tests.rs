@@ -1,4 +1,4 @@
-//! One change costs what it touches.
+//! A change encodes only what it touches.
 
 mod growth;
 mod hosts;
@@ -83,7 +83,7 @@ fn endpoints(number: u16, port: u16) -> Arc<Endpoints> {
     Arc::new(Endpoints { key: backend(number), endpoints: vec![Endpoint::ready(address)] })
 }
 
-/// A Gateway a port, each with a route to a Service of its own.
+/// One Gateway per port, each with a route to its own Service.
 fn model() -> Model {
     let mut model = Model::default();
     for number in 1..=PORTS {
@@ -95,7 +95,7 @@ fn model() -> Model {
     model
 }
 
-/// How many resources a model has encoded.
+/// How many resources an update encodes.
 fn encoded(translator: &mut Translator, model: &Model) -> usize {
     let before = ENCODED.get();
     translator.update(&Arc::new(model.clone()));
@@ -103,11 +103,11 @@ fn encoded(translator: &mut Translator, model: &Model) -> usize {
 }
 
 #[test]
-fn what_a_change_does_not_touch_is_not_encoded_again() {
+fn unchanged_resources_are_not_encoded_again() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
     let ports = usize::from(PORTS);
-    // A listener, a route table, a cluster and its endpoints each, and the cluster without endpoints.
+    // Per port a listener, route table, cluster and endpoints, plus the cluster without endpoints.
     assert_eq!(encoded(&mut translator, &model), 4 * ports + 1);
     assert_eq!(encoded(&mut translator, &model), 0);
     Arc::make_mut(&mut model.endpoints).insert(backend(2), endpoints(2, 8081));
@@ -118,7 +118,7 @@ fn what_a_change_does_not_touch_is_not_encoded_again() {
     assert_eq!(encoded(&mut translator, &model), 1, "the cluster");
 }
 
-/// What is kept is what would be made afresh.
+/// Asserts that an incremental update equals a fresh translation.
 fn keeps_what_would_be_made(translator: &mut Translator, model: &Model) {
     let model = Arc::new(model.clone());
     let mut afresh = Translator::new(Settings::default());
@@ -130,7 +130,7 @@ fn keeps_what_would_be_made(translator: &mut Translator, model: &Model) {
 }
 
 #[test]
-fn what_is_kept_is_what_would_be_made() {
+fn an_incremental_update_equals_a_fresh_translation() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
     translator.update(&Arc::new(model.clone()));
@@ -160,10 +160,10 @@ fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
     }
 }
 
-/// A backend is shown the Gateway's certificate from when TLS is spoken to it, and its own from when it has one, though
-/// the listener is as before.
+/// A backend gets the Gateway's certificate once it uses TLS, and its own once it has one, although the listener is
+/// unchanged.
 #[test]
-fn a_backend_that_comes_to_speak_tls_is_shown_a_certificate() {
+fn the_client_certificate_follows_a_backends_tls_settings() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
     let shown = Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };

@@ -1,4 +1,4 @@
-//! What may become of a bootstrap, and what not.
+//! Allowed and forbidden changes to a bootstrap.
 
 use portcullis_fleet::host::Options;
 use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
@@ -8,7 +8,7 @@ fn default() -> Value {
     Options::new("local", "local", "").usual_bootstrap()
 }
 
-/// What becomes of the default; where that is a bootstrap, a real Envoy accepts it.
+/// Applies a change to the default bootstrap, and checks that a real Envoy accepts the result.
 fn changed(change: &BootstrapChange) -> Result<Value, String> {
     let changed = changed_bootstrap(&default(), change).map_err(|error| error.to_string())?;
     if let Some(envoy) = portcullis_envoy::for_test() {
@@ -37,9 +37,9 @@ fn the_default_replaced_by_itself_is_the_default() {
     assert_eq!(changed(&BootstrapChange::Merge(json!({}))).unwrap(), unchanged());
 }
 
-/// Lists grow, messages are merged, and what packs a message is replaced whole.
+/// Lists are appended, messages are merged, and an `Any` is replaced as a whole.
 #[test]
-fn merging_is_that_of_protocol_buffers() {
+fn merging_follows_protobuf_rules() {
     let added = json!({
         "static_resources": {"clusters": [{"name": "mine", "type": "STATIC"}]},
         "layered_runtime": {"layers": [{"name": "mine", "static_layer": {"a": 1}}]},
@@ -59,7 +59,7 @@ fn merging_is_that_of_protocol_buffers() {
 }
 
 #[test]
-fn patches_reach_what_a_jsonpath_finds() {
+fn patches_apply_to_jsonpath_matches() {
     let timeouts = patch("replace", "", Some("$.static_resources.clusters[*].connect_timeout"), json!("9s"));
     let patched = changed(&timeouts).unwrap();
     let clusters = patched["static_resources"]["clusters"].as_array().unwrap();
@@ -68,9 +68,8 @@ fn patches_reach_what_a_jsonpath_finds() {
     assert_eq!(changed(&below).unwrap()["static_resources"]["clusters"][0]["alt_stat_name"], "first");
 }
 
-/// `from` is where it is taken from, as it is before the operation.
 #[test]
-fn what_is_copied_is_there_twice() {
+fn copy_reads_its_value_at_from() {
     let copied = changed(&BootstrapChange::Patch(vec![PatchOperation {
         op: "copy".to_owned(),
         path: Some("/static_resources/clusters/0/alt_stat_name".to_owned()),
@@ -83,7 +82,7 @@ fn what_is_copied_is_there_twice() {
 }
 
 #[test]
-fn what_ties_an_envoy_to_its_controller_stays() {
+fn the_connection_to_the_controller_cannot_be_changed() {
     let refused = |change: BootstrapChange| changed(&change).unwrap_err();
     let merge = BootstrapChange::Merge;
     assert_eq!(refused(merge(json!({"node": {"id": "x"}}))), "node is not to be changed");
@@ -98,7 +97,7 @@ fn what_ties_an_envoy_to_its_controller_stays() {
 }
 
 #[test]
-fn what_is_no_bootstrap_and_what_does_not_fit_is_told() {
+fn invalid_results_and_failed_patches_are_errors() {
     let refused = |change: BootstrapChange| changed(&change).unwrap_err();
     let unknown = refused(BootstrapChange::Merge(json!({"no_such_field": 1})));
     assert!(unknown.contains("no_such_field"), "{unknown}");

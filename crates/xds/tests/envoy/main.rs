@@ -1,4 +1,4 @@
-//! The server and a real Envoy.
+//! The translation and the ADS server, tested with a real Envoy.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod bootstrap;

@@ -1,4 +1,4 @@
-//! What Envoy refuses is found and left out, and everything else goes on.
+//! Resources that Envoy rejects are identified and quarantined, and everything else is served.
 
 use std::net::TcpListener;
 
@@ -11,7 +11,7 @@ use portcullis_ads::{Event, RefusalReason, ResourceType};
 use crate::resources::{Draft, cluster, endpoints, free_port, listener, routes};
 use crate::rig::{self, Backend, Rig};
 
-/// What was refused: type, name, reason, Envoy's words.
+/// The type, name, reason and error message of each rejection.
 fn refused(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String)> {
     let refusal = |event: &Event| match event {
         Event::Refused { kind, resource, reason, message, .. } => {
@@ -24,7 +24,7 @@ fn refused(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String
 
 /// One of six listeners has no filter chain: Envoy names it, and the other five serve.
 #[tokio::test]
-async fn a_poisoned_listener_is_refused_alone() {
+async fn an_invalid_listener_is_rejected_alone() {
     let backend = Backend::start("one").await;
     let ports: Vec<u16> = std::iter::repeat_with(free_port).take(6).collect();
     let Some(mut rig) = Rig::start().await else { return };
@@ -49,9 +49,9 @@ async fn a_poisoned_listener_is_refused_alone() {
     assert_eq!(rig::get(ports[3]).await, "one", "it is tried again when it changes");
 }
 
-/// A port that another process has: Envoy cannot bind it, says so, and takes it when it is free.
+/// Envoy reports that it cannot bind the port, and binds it once it is free.
 #[tokio::test]
-async fn a_taken_port_is_told_and_tried_again() {
+async fn a_port_in_use_is_reported_and_retried() {
     let backend = Backend::start("one").await;
     let holder = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap().port();
@@ -80,10 +80,10 @@ async fn a_taken_port_is_told_and_tried_again() {
     assert_eq!(rig::get(taken).await, "one");
 }
 
-/// A cluster that breaks the rules of its proto file: Envoy does not say which it was, so it is found by halves. The others
-/// are warm, and the last good version of the poisoned one serves on.
+/// Envoy does not name a cluster that fails proto validation. The others are accepted, and the last good version of
+/// the invalid one stays in use.
 #[tokio::test]
-async fn a_nameless_refusal_is_tracked_down() {
+async fn a_nack_without_names_is_bisected() {
     let backend = Backend::start("one").await;
     let port = free_port();
     let Some(mut rig) = Rig::start().await else { return };
@@ -100,7 +100,7 @@ async fn a_nameless_refusal_is_tracked_down() {
         draft = draft.put(ResourceType::Cluster, name, &changed);
     }
     let mut poisoned = cluster("app4", "app4");
-    poisoned.connect_timeout = Some(Default::default()); // it has to be more than nothing
+    poisoned.connect_timeout = Some(Default::default()); // must be greater than zero
     let generation = rig.publish(&draft.put(ResourceType::Cluster, "app4", &poisoned));
     let events = rig.settled(generation).await;
     let found: Vec<_> = refused(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();
@@ -116,7 +116,7 @@ async fn a_nameless_refusal_is_tracked_down() {
     assert_eq!(rig::get(port).await, "one");
 }
 
-/// Envoy would keep the cluster that it has, and speak plaintext to a backend that is to get TLS.
+/// Envoy would keep the previous cluster, and send plaintext to a backend that requires TLS.
 #[tokio::test]
 async fn a_rejected_cluster_that_adds_tls_is_removed() {
     let (backend, port) = (Backend::start("one").await, free_port());
@@ -135,9 +135,8 @@ async fn a_rejected_cluster_that_adds_tls_is_removed() {
     }
 }
 
-/// A poisoned route table and poisoned endpoints: each is found, and what was good before serves on.
 #[tokio::test]
-async fn poisoned_routes_and_endpoints_keep_what_was_good() {
+async fn invalid_routes_and_endpoints_keep_their_last_good_version() {
     let backend = Backend::start("one").await;
     let ports = [free_port(), free_port()];
     let Some(mut rig) = Rig::start().await else { return };

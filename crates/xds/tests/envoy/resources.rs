@@ -32,7 +32,7 @@ use envoy_types::pb::google::protobuf::{Any, Duration, UInt32Value};
 use portcullis_ads::{Resource, ResourceType, Snapshot};
 use prost::{Message, Name};
 
-/// A snapshot that grows.
+/// A snapshot builder.
 #[derive(Clone, Default)]
 pub(crate) struct Draft {
     resources: BTreeMap<ResourceType, BTreeMap<Arc<str>, Arc<Resource>>>,
@@ -75,7 +75,7 @@ pub(crate) fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-/// A listener for HTTP that takes its routes from the server.
+/// An HTTP listener that gets its routes from RDS.
 pub(crate) fn listener(name: &str, port: u16, routes: &str) -> Listener {
     let rds = http::Rds { config_source: Some(ads()), route_config_name: routes.to_owned() };
     let router = http::HttpFilter {
@@ -99,7 +99,7 @@ pub(crate) fn listener(name: &str, port: u16, routes: &str) -> Listener {
     }
 }
 
-/// Everything goes to one cluster.
+/// A route table that sends everything to one cluster.
 pub(crate) fn routes(name: &str, cluster: &str) -> RouteConfiguration {
     let route = Route {
         r#match: Some(RouteMatch {
@@ -121,7 +121,7 @@ pub(crate) fn routes(name: &str, cluster: &str) -> RouteConfiguration {
     RouteConfiguration { name: name.to_owned(), virtual_hosts: vec![host], ..RouteConfiguration::default() }
 }
 
-/// A cluster that takes its endpoints from the server.
+/// An EDS cluster.
 pub(crate) fn cluster(name: &str, endpoints: &str) -> Cluster {
     Cluster {
         name: name.to_owned(),
@@ -134,7 +134,7 @@ pub(crate) fn cluster(name: &str, endpoints: &str) -> Cluster {
     }
 }
 
-/// Such a cluster, which is not warm before its endpoint has answered `GET /` or the time for that is over.
+/// An EDS cluster that stays warming until its endpoint responds to `GET /` or the health check times out.
 pub(crate) fn health_checked(name: &str, seconds: i64) -> Cluster {
     let time = Some(Duration { seconds, nanos: 0 });
     let once = Some(UInt32Value { value: 1 });
@@ -150,7 +150,7 @@ pub(crate) fn health_checked(name: &str, seconds: i64) -> Cluster {
     Cluster { health_checks: vec![check], ..cluster(name, name) }
 }
 
-/// Ports of this host.
+/// Endpoints at these loopback ports.
 pub(crate) fn endpoints(name: &str, ports: &[u16]) -> ClusterLoadAssignment {
     let endpoint = |port: &u16| LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(Endpoint {

@@ -1,4 +1,4 @@
-//! A server, an Envoy that takes its resources from it, and backends.
+//! An ADS server, an Envoy connected to it, and backends.
 
 use std::fs;
 use std::num::NonZeroU32;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::resources::Draft;
 
-/// Longer than anything takes that works.
+/// Longer than any successful operation takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) struct Rig {
@@ -30,7 +30,7 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    /// None where there is no Envoy and that may be.
+    /// `None` if Envoy is unavailable and the test may be skipped.
     pub(crate) async fn start() -> Option<Rig> {
         let program = portcullis_envoy::for_test()?;
         let folder = tempfile::tempdir().unwrap();
@@ -41,7 +41,7 @@ impl Rig {
         Some(Rig { server, envoy, events, folder, translator: Translator::new(Settings::default()) })
     }
 
-    /// Another server in the place of one that was closed.
+    /// Replaces a closed server with a new one.
     pub(crate) fn restart_server(&mut self) {
         fs::remove_file(socket(&self.folder)).unwrap();
         (self.server, self.events) = serve(socket(&self.folder));
@@ -68,7 +68,7 @@ impl Rig {
         event.expect("nothing happens any more").expect("the server is there")
     }
 
-    /// Waits until a publication is applied; returns what happened before that.
+    /// Waits until a generation has settled, and returns the earlier events.
     pub(crate) async fn settled(&mut self, awaited: Generation) -> Vec<Event> {
         let mut before = Vec::new();
         loop {
@@ -95,7 +95,7 @@ fn serve(socket: PathBuf) -> (Server, UnboundedReceiver<Event>) {
     (server, events)
 }
 
-/// A server that gives everybody the same answer.
+/// A server that sends the same response to every request.
 pub(crate) struct Backend {
     pub(crate) port: u16,
 }
@@ -124,7 +124,7 @@ async fn answer_all(mut stream: TcpStream, answer: &'static str) {
     }
 }
 
-/// What a port answers: the body, or the status line if that is not a 200.
+/// Sends `GET /` and returns the body, or the status line if the status is not 200.
 pub(crate) async fn get(port: u16) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nhost: example.com\r\nconnection: close\r\n\r\n").await.unwrap();

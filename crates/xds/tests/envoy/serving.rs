@@ -1,4 +1,4 @@
-//! What is published is served, and changes break nothing.
+//! Published snapshots are served, and changes break no requests.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::resources::{Draft, cluster, free_port, health_checked};
 use crate::rig::{self, Backend, Rig};
 
-/// How long Envoy waits for endpoints that do not come; what is warm sooner did not wait.
+/// Envoy's initial fetch timeout. A cluster that warms sooner did not wait for it.
 const INITIAL_FETCH: Duration = Duration::from_secs(15);
 
 /// A listener, its routes, their cluster and its endpoints.
@@ -25,7 +25,7 @@ async fn a_snapshot_is_served() {
     assert_eq!(rig::get(port).await, "one");
 }
 
-/// Endpoints that change are used within 50 ms.
+/// Within 50 ms.
 #[tokio::test]
 async fn endpoints_change_at_once() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
@@ -41,8 +41,8 @@ async fn endpoints_change_at_once() {
     assert!(changed.elapsed() < Duration::from_millis(50), "it took {:?}", changed.elapsed());
 }
 
-/// A cluster that changes while its endpoints do not, and another that looks for the same endpoints, are warm at once: Envoy
-/// does not ask for what it has, and waits for it.
+/// Covers a changed cluster and a new one with the same endpoints. Envoy waits for endpoints that it already has,
+/// without requesting them again.
 #[tokio::test]
 async fn clusters_with_known_endpoints_are_warm_at_once() {
     let backend = Backend::start("one").await;
@@ -64,7 +64,7 @@ async fn clusters_with_known_endpoints_are_warm_at_once() {
     assert_eq!(rig::get(port).await, "one");
 }
 
-/// Routes move to clusters that are new, and the old ones go, a hundred times: no request fails.
+/// Routes move to new clusters repeatedly, while the old ones are removed.
 #[tokio::test]
 async fn no_request_fails_while_routes_move_to_new_clusters() {
     let backend = Backend::start("one").await;
@@ -95,10 +95,9 @@ async fn no_request_fails_while_routes_move_to_new_clusters() {
     assert_eq!(load.await.unwrap(), vec!["one"; 500]);
 }
 
-/// A cluster that does not become warm, because its health check gets no answer, holds up neither routes to others nor
-/// endpoints.
+/// Its health check gets no response. Other routes and endpoints are still updated.
 #[tokio::test]
-async fn a_cluster_that_stays_cold_holds_up_nobody() {
+async fn a_warming_cluster_blocks_no_other_update() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = free_port();
@@ -121,14 +120,14 @@ async fn a_cluster_that_stays_cold_holds_up_nobody() {
     assert!(started.elapsed() < Duration::from_secs(2), "it took {:?}", started.elapsed());
 }
 
-/// Waits until a port answers so.
+/// Waits until a port returns this body.
 async fn answers(port: u16, awaited: &str) {
     while rig::get(port).await != awaited {
         sleep(Duration::from_millis(1)).await;
     }
 }
 
-/// The server goes and another takes its place: Envoy serves on, says what it has, and only gets what has changed.
+/// Envoy keeps serving, reports its versions to the new server, and gets only what changed.
 #[tokio::test]
 async fn an_envoy_outlives_its_server() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
@@ -153,9 +152,9 @@ async fn an_envoy_outlives_its_server() {
     answers(port, "two").await;
 }
 
-/// What is for one node is not for others; who nothing is published for waits.
+/// A node without a snapshot waits.
 #[tokio::test]
-async fn a_node_gets_what_is_for_it() {
+async fn a_node_gets_only_its_own_snapshot() {
     let port = free_port();
     let Some(mut rig) = Rig::start().await else { return };
     rig.server.publish(Audience::Node("other".into()), std::sync::Arc::default());

@@ -1,4 +1,4 @@
-//! A proxy for tests: it takes responses when it is told to, and answers or does not.
+//! A mock proxy that receives and acknowledges responses only when a test says so.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -13,15 +13,15 @@ use crate::received;
 use crate::resource::{Engine, ResourceType};
 use crate::server::edition::Edition;
 
-/// How a client answers a response.
+/// How the mock proxy replies to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
-    /// It acknowledges what it takes, and refuses what is poisoned with words that name it. An Envoy refuses the whole response
-    /// with that, a proxy of ours takes the rest.
+    /// It ACKs valid responses and NACKs poisoned resources by name. Envoy then rejects the whole response; a
+    /// native proxy accepts the rest.
     Named,
-    /// It does not say what it refused.
+    /// Its NACKs name no resource.
     Nameless,
-    /// It takes what is good and does not say so.
+    /// It applies valid responses without an ACK.
     Silent,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Client {
     pub(super) session: Session,
     pub(super) now: Instant,
     pub(super) newest: Edition,
-    /// What it has: the version under a type and a name.
+    /// The versions that it has, by type and name.
     pub(super) has: BTreeMap<(ResourceType, String), String>,
     pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
     pub(super) notices: Vec<Notice>,
@@ -44,7 +44,7 @@ impl Client {
         Client::of(Engine::Envoy, poisoned)
     }
 
-    /// One of ours subscribes to everything.
+    /// A native proxy subscribes to everything.
     pub(super) fn of(engine: Engine, poisoned: BTreeSet<String>) -> Client {
         let mut client = Client {
             engine,
@@ -61,7 +61,7 @@ impl Client {
         client
     }
 
-    /// A new stream, on which it says what it has and wants.
+    /// Opens a new stream, and reports its versions and subscriptions.
     pub(super) fn reconnect(&mut self) {
         self.session = Session::new(self.engine, self.session.refused());
         self.inbox.clear();
@@ -86,7 +86,7 @@ impl Client {
 
     pub(super) fn subscribe(&mut self, kind: ResourceType, name: &str) {
         self.names.entry(kind).or_default().insert(name.to_owned());
-        self.has.remove(&(kind, name.to_owned())); // it may have forgotten
+        self.has.remove(&(kind, name.to_owned())); // it may have discarded the resource
         self.request(kind, |request| request.resource_names_subscribe.push(name.to_owned()));
     }
 
@@ -104,7 +104,7 @@ impl Client {
         self.notices.extend(self.session.notices());
     }
 
-    /// Takes the next response into its inbox; none if there is none.
+    /// Moves the next response, if any, into its inbox.
     pub(super) fn receive(&mut self) -> Option<&DeltaDiscoveryResponse> {
         let response = self.session.next(self.now);
         self.notices.extend(self.session.notices());
@@ -112,7 +112,7 @@ impl Client {
         self.inbox.back()
     }
 
-    /// Takes the oldest response from its inbox and answers it; false if there is none.
+    /// Applies the oldest response in its inbox and replies. False if the inbox is empty.
     pub(super) fn process(&mut self, manner: Manner) -> bool {
         let Some(response) = self.inbox.pop_front() else { return false };
         let kind = ResourceType::of_url(&response.type_url).unwrap();
@@ -152,7 +152,7 @@ impl Client {
         }
     }
 
-    /// Goes on until nothing happens any more, however long that takes.
+    /// Runs until the session is idle, advancing the clock as needed.
     pub(super) fn finish(&mut self, manner: Manner) {
         loop {
             while self.receive().is_some() || self.process(manner) {}
@@ -177,7 +177,7 @@ pub(super) fn kinds(engine: Engine) -> Vec<ResourceType> {
     }
 }
 
-/// Whether it takes every resource of a type.
+/// Whether the subscription to this type is a wildcard.
 pub(super) fn is_wildcard(kind: ResourceType) -> bool {
     kind.engine() == Engine::Native || matches!(kind, ResourceType::Cluster | ResourceType::Listener)
 }

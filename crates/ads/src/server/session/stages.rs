@@ -1,4 +1,4 @@
-//! In which order the changes of a round are sent.
+//! The order in which a round's changes are sent.
 
 use crate::resource::ResourceType::{
     Cluster, Endpoints, Listener, NativeCluster, NativeEndpoints, NativeListener, NativePort, NativeRoute,
@@ -7,16 +7,16 @@ use crate::resource::ResourceType::{
 use crate::resource::{Engine, ResourceType};
 use crate::server::subscription::Part::{self, Additions, Both, Removals};
 
-/// Changes that are sent together, and the types whose acknowledgement comes before the next ones.
+/// Changes that are sent together, and the types whose ACK the next stage waits for.
 pub(super) type Stage = (&'static [(ResourceType, Part)], &'static [ResourceType]);
 
 const ENVOY: &[Stage] = &[
     (&[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)], &[Cluster]),
-    // A listener may take the address that another gives up: Envoy does both at one go.
-    // Tables come first: a new TLS listener may refer to one that Envoy has already, and does not wait for it then.
+    // One listener may take over the address of a removed one, so both go in one response. Tables come first: a new
+    // TLS listener may refer to a table that Envoy already has, and would not wait for its update.
     (&[(Routes, Additions), (Listener, Both)], &[Cluster, Listener, Routes]),
     (&[(Routes, Removals), (Cluster, Removals)], &[Routes, Cluster]),
-    // An Envoy that has no more use for these unsubscribes by itself.
+    // Envoy unsubscribes from these by itself when it no longer needs them.
     (&[(Endpoints, Removals), (Secret, Removals)], &[Secret]),
 ];
 
@@ -24,7 +24,7 @@ const ENVOY: &[Stage] = &[
 const AWAITED: [ResourceType; 6] =
     [NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
 
-/// A proxy of ours puts together what has come, so nothing is waited for between types.
+/// A native proxy resolves references itself, so no type waits for another.
 const NATIVE: &[Stage] = &[
     (
         &[

@@ -1,4 +1,4 @@
-//! Random snapshots and random clients, and the rules of the protocol one by one.
+//! Tests of the protocol's rules, and property tests with random snapshots and clients.
 
 mod native;
 mod order;

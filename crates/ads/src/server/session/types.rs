@@ -3,11 +3,11 @@
 use crate::resource::{Engine, ResourceType};
 use crate::server::subscription::Subscription;
 
-/// One subscription for each type of the engine at the other end.
+/// One subscription for each type of the proxy's engine.
 pub(super) struct Types {
     engine: Engine,
     all: Vec<(ResourceType, Subscription)>,
-    /// Of a type of another engine, which nobody asks for.
+    /// Stands in for the types of the other engine. Never subscribed to.
     none: Subscription,
 }
 
@@ -34,7 +34,7 @@ impl Types {
         self.all.iter_mut().map(|(kind, subscription)| (*kind, subscription))
     }
 
-    /// Whether the proxy has asked for what makes it listen.
+    /// Whether the proxy has subscribed to the types that it needs in order to listen.
     pub(super) fn are_listening(&mut self) -> bool {
         let needed: &[ResourceType] = match self.engine {
             Engine::Envoy => &[ResourceType::Cluster, ResourceType::Listener],

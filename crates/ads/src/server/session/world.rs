@@ -1,4 +1,4 @@
-//! Snapshots of small resources for tests, and what refers to what in them.
+//! Snapshots of small resources for tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::Secret;
 
 use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
 
-/// The flavour of a resource that every client refuses.
+/// The flavour that every client rejects.
 pub(super) const POISON: u8 = 9;
 
-/// Which flavour of which resource there is.
+/// The flavour of each resource that exists.
 pub(super) type World = BTreeMap<(ResourceType, &'static str), u8>;
 
-/// A resource whose version follows from its flavour.
+/// A resource whose version depends on its flavour.
 pub(super) fn resource(kind: ResourceType, name: &str, flavour: u8) -> Arc<Resource> {
     let key: Arc<str> = name.into();
     let (name, mark) = (name.to_owned(), flavour.to_string());
@@ -68,7 +68,7 @@ pub(super) fn snapshot(world: &World) -> Arc<Snapshot> {
     Arc::new(snapshot)
 }
 
-/// Every version that is refused.
+/// All versions that clients reject.
 pub(super) fn poisoned(names: &[&str]) -> BTreeSet<String> {
     let kinds = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
     let every = kinds.flat_map(|kind| names.iter().map(move |name| (kind, name)));

@@ -1,4 +1,4 @@
-//! What an Envoy says to what it was told.
+//! Handles ACKs and NACKs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,37 +12,38 @@ use crate::server::event::RefusalReason;
 use crate::server::fallback;
 use crate::server::refusal::{self, Refusal};
 
-/// The versions that an Envoy refused, by name.
+/// The rejected versions, by name.
 pub(crate) type Quarantined = HashMap<Arc<str>, Quarantine>;
 
-/// A version that an Envoy refused.
+/// A version that the proxy rejected.
 pub(crate) struct Quarantine {
     pub(super) refused: Arc<Resource>,
-    /// The last version that was taken.
+    /// The last accepted version.
     pub(super) good: Option<Arc<Resource>>,
-    /// What serves instead.
+    /// What is served instead.
     pub(super) fallback: Fallback,
-    /// When it is tried again, if time may help.
+    /// When to retry, if the error may be temporary.
     retry: Option<Instant>,
 }
 
 impl Subscription {
-    /// Whether a response since `from` is unanswered, or it is still being found out which resource of one was refused.
+    /// Whether a response since `from` is unacknowledged, or a NACK is still being bisected.
     pub(crate) fn awaits(&self, from: Nonce) -> bool {
         self.unanswered.range(from..).next().is_some() || !self.suspects.are_none()
     }
 
-    /// Lets go of who is on trial without a verdict.
+    /// Ends the current bisection test without a result.
     pub(crate) fn acquit(&mut self) {
         self.suspects.acquit();
     }
 
-    /// The same at a later time, unless a verdict has come by then.
+    /// The same at a later time, unless a reply arrives first.
     pub(crate) fn acquit_at(&mut self, at: Instant) {
         self.suspects.limit(at);
     }
 
-    /// Takes the acknowledgement of a response; returns what the Envoy has now, and of which listeners it lacks access logs.
+    /// Handles an ACK. Returns the accepted resources, and the listeners among them that are served without access
+    /// logs.
     pub(crate) fn acknowledge(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Refusal>) {
         self.suspects.answered(nonce);
         let (mut applied, mut lacking) = (Vec::new(), Vec::new());
@@ -57,7 +58,7 @@ impl Subscription {
                             let (resource, message) = (Arc::clone(refused), Arc::clone(message));
                             lacking.push(Refusal { resource, reason: RefusalReason::AccessLog, message });
                         }
-                        Some(_) => {} // the refusal stands
+                        Some(_) => {} // a fallback was accepted, so the rejection stands
                     }
                 }
                 Some(None) => {
@@ -69,7 +70,7 @@ impl Subscription {
         (applied, lacking)
     }
 
-    /// The quarantine whose fallback a resource is.
+    /// The quarantine entry of which this resource is the fallback.
     fn replaced_by(&self, resource: &Resource) -> Option<&Quarantine> {
         let is_sent =
             |one: &&Quarantine| one.fallback.resource().is_some_and(|it| it.version == resource.version);
@@ -93,7 +94,7 @@ impl Subscription {
         }
     }
 
-    /// What was sent under a name in a response that is answered now; `None` if something later was.
+    /// What response `nonce` held for this name. `None` if a later response superseded it.
     fn answered(&mut self, name: &str, nonce: Nonce) -> Option<Option<Arc<Resource>>> {
         let told = self.told.get_mut(name)?;
         match told.sent.take() {
@@ -105,9 +106,9 @@ impl Subscription {
         }
     }
 
-    /// Takes the refusal of a response; returns the resources that are known to be at fault. They are quarantined, and
-    /// the others are sent again: at once if any is known, else in ever smaller groups. Of a route table that is at fault
-    /// another form is sent next, if one of its rules may be.
+    /// Handles a NACK, and returns the resources known to be at fault. These are quarantined. The others are sent
+    /// again: together if the fault is known, otherwise in ever smaller groups. For a faulty route table, another
+    /// variant is sent if a single rule may be the cause.
     pub(crate) fn refuse(&mut self, nonce: Nonce, message: &str, now: Instant) -> Vec<Refusal> {
         self.suspects.answered(nonce);
         let (mut resources, mut removed, mut superseded) = (Vec::new(), Vec::new(), false);
@@ -115,11 +116,11 @@ impl Subscription {
             match self.answered(&name, nonce) {
                 Some(Some(resource)) => resources.push(resource),
                 Some(None) => removed.push(name),
-                None => superseded = true, // the fault may have been in that
+                None => superseded = true, // the superseded version may be the cause
             }
         }
         if resources.is_empty() {
-            // There is nothing to refuse in that, and no better way to say it.
+            // Removals cannot be rejected, and sending them again would not help.
             removed.iter().for_each(|name| drop(self.told.remove(name)));
         } else {
             self.pending.extend(removed);
@@ -143,8 +144,8 @@ impl Subscription {
         refusals.into_iter().filter_map(|refusal| self.fall_back(refusal, now)).collect()
     }
 
-    /// Quarantines what was refused and chooses what serves instead; returns the refusal, unless that is not settled yet or
-    /// was told before.
+    /// Quarantines a rejected resource and chooses its fallback. Returns the rejection, unless it is not final yet
+    /// or was already reported.
     fn fall_back(&mut self, mut refusal: Refusal, now: Instant) -> Option<Refusal> {
         let sent = Arc::clone(&refusal.resource);
         let tried = self.replaced_by(&sent).map(|one| (Arc::clone(&one.refused), one.fallback.clone()));
@@ -162,7 +163,7 @@ impl Subscription {
         }
         if let Some(fallback) = fallback::without_logs(&sent, &refusal, tried.as_ref()) {
             quarantine.fallback = fallback;
-            self.asked.insert(Arc::clone(name)); // its acknowledgement is needed even if the Envoy has it
+            self.asked.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
             return None;
         }
         quarantine.fallback = match self.tables.get(name) {
@@ -182,8 +183,8 @@ impl Subscription {
         }
     }
 
-    /// Takes the refusal of a part of a response, the rest of which was taken; returns that and what is known to be at fault.
-    /// Where nobody is named the whole response was refused.
+    /// Handles a NACK that rejects only the resources it names. Returns the accepted and the rejected ones. Any
+    /// other NACK rejects the whole response.
     pub(crate) fn accept_others(
         &mut self,
         nonce: Nonce,
@@ -198,20 +199,20 @@ impl Subscription {
         if !refusal::is_of_a_part(message) {
             return (Vec::new(), self.refuse(nonce, message, now));
         }
-        // Perhaps none: what it names may have been superseded.
+        // May be empty, if the named resources were superseded.
         let refusals = refusal::named(message, &resources);
         for refusal in &refusals {
             let name = &refusal.resource.name;
             self.answered(name, nonce);
             self.quarantine(refusal, now);
-            self.pending.insert(Arc::clone(name)); // what serves instead may differ from what it has
+            self.pending.insert(Arc::clone(name)); // the fallback may differ from what the proxy has
         }
         (self.acknowledge(nonce).0, refusals)
     }
 
     fn quarantine(&mut self, refusal: &Refusal, now: Instant) {
         let name = &refusal.resource.name;
-        // What was good once is not sent again and again when it is refused now.
+        // A version that was accepted once but is rejected now must not be resent forever.
         let is_refused = |good: &Resource| good.version == refusal.resource.version;
         let taken = self.told.get_mut(name).and_then(|told| {
             told.good.take_if(|good| is_refused(good));
@@ -224,7 +225,7 @@ impl Subscription {
         self.quarantined.insert(Arc::clone(name), Quarantine { refused, good, fallback, retry });
     }
 
-    /// Lets go of what is to be tried again by now.
+    /// Releases the resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
         if self.suspects.until().is_some_and(|until| until <= now) {
             self.acquit();
@@ -239,7 +240,7 @@ impl Subscription {
         });
     }
 
-    /// When something is to be tried again.
+    /// When the next retry is due.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.quarantined.values().filter_map(|quarantine| quarantine.retry).chain(self.suspects.until()).min()
     }

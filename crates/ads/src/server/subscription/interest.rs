@@ -1,4 +1,4 @@
-//! What an Envoy wants.
+//! Handles subscribing and unsubscribing.
 
 use std::mem;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::resource::{Engine, ResourceMap, ResourceType};
 const WILDCARD: &str = "*";
 
 impl Subscription {
-    /// Takes a request's changes of interest. `all` is what a wildcard stands for.
+    /// Applies a request's subscription changes. `all` is what a wildcard covers.
     pub(crate) fn subscribe(
         &mut self,
         kind: ResourceType,
@@ -34,8 +34,8 @@ impl Subscription {
         for name in &request.resource_names_unsubscribe {
             self.unsubscribe(name);
         }
-        // xDS transport protocol, "How the client specifies what resources to return": the first request without names
-        // is a wildcard, for listeners and clusters. Our own proxies want everything of every type.
+        // xDS transport protocol, "How the client specifies what resources to return": a first request without
+        // names is a wildcard for listeners and clusters. For native proxies it is one for every type.
         let takes_all = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
         let legacy = first && (takes_all || kind.engine() == Engine::Native);
         if legacy && request.resource_names_subscribe.is_empty() {
@@ -56,7 +56,7 @@ impl Subscription {
         self.pending.extend(all.keys().cloned());
     }
 
-    /// `first`: what the stream's first request says that it has needs no answer.
+    /// On the `first` request, a resource that the proxy reports having needs no response.
     fn subscribe_to(&mut self, name: Arc<str>, first: bool) {
         self.pending.insert(Arc::clone(&name));
         if !(first && self.told.contains_key(&name)) {
@@ -74,7 +74,7 @@ impl Subscription {
         }
         let Some(name) = self.names.take(name) else { return };
         if self.wildcard {
-            // It is to hear whether the wildcard still includes the name.
+            // The proxy must learn whether the wildcard still covers the name.
             self.pending.insert(Arc::clone(&name));
             self.asked.insert(name);
         } else {

@@ -1,4 +1,4 @@
-//! What an Envoy is told next.
+//! Computes the next response of a subscription.
 
 use std::mem;
 use std::sync::Arc;
@@ -8,22 +8,22 @@ use crate::limits;
 use crate::recovery::Fallback;
 use crate::resource::Resource;
 
-/// The version of what an Envoy may have or not, because it asked for it again, or was sent something later before it
-/// answered.
+/// The version of a resource that the proxy may or may not have, because it subscribed again or was sent an update
+/// before it replied.
 const UNKNOWN: &str = "";
 
-/// What is to be done about a name.
+/// What to send for a name.
 enum Due {
     Nothing,
     Later,
     Send(Arc<Resource>),
-    /// It asked for what does not exist.
+    /// The proxy subscribed to a name that does not exist.
     SayAbsent,
     Remove,
 }
 
 impl Subscription {
-    /// What is to be sent next, as response `nonce`.
+    /// The content of response `nonce`, if anything is due.
     pub(crate) fn take(&mut self, part: Part, nonce: Nonce, find: impl Fn(&str) -> Found) -> Option<Batch> {
         if !self.started || (self.pending.is_empty() && self.suspects.are_none() && !self.owed) {
             return None;
@@ -42,7 +42,7 @@ impl Subscription {
                 }
             }
             if batch.is_empty() {
-                self.suspects.answered(nonce); // nothing of them is to be said any more
+                self.suspects.answered(nonce); // nothing is left to send for this group
             }
         }
         let owed = part != Part::Removals && mem::take(&mut self.owed);
@@ -53,7 +53,7 @@ impl Subscription {
         Some(batch)
     }
 
-    /// Puts what is due under a name into the batch; false if it has to wait.
+    /// Adds what is due for a name to the batch. False if it has to wait.
     fn put(&mut self, name: &Arc<str>, part: Part, find: impl Fn(&str) -> Found, batch: &mut Batch) -> bool {
         let found = find(name);
         if matches!(found, Found::Absent) {
@@ -76,7 +76,7 @@ impl Subscription {
             Due::Remove if part != Part::Additions => batch.removed.push(Arc::clone(name)),
             Due::Later | Due::Send(_) | Due::SayAbsent | Due::Remove => return false,
         }
-        // It may have forgotten, and this response may be refused, or have nothing for it.
+        // The proxy may have discarded it, and this response may be rejected or not contain it.
         if self.asked.remove(name)
             && let Some(Told { has: Some(has), .. }) = self.told.get_mut(name)
         {
@@ -85,7 +85,7 @@ impl Subscription {
         true
     }
 
-    /// A route table as it is sent: perhaps not with all its rules.
+    /// The variant of a route table to send, which may lack some rules.
     fn form(&mut self, name: &Arc<str>, whole: Arc<Resource>) -> Arc<Resource> {
         let is_refused = self.quarantined.get(name).is_some_and(|one| one.refused.version == whole.version);
         let Some(recovery) = whole.table.as_ref().filter(|_| !is_refused) else { return whole };

@@ -10,7 +10,7 @@ use crate::body::{Reference, RouteBody};
 use crate::translator::made::Made;
 use crate::{cbor, names, unsupported};
 
-/// A route, by what it carries.
+/// A route of any kind.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Carried {
     Requests(Arc<Route>),
@@ -18,7 +18,7 @@ pub(super) enum Carried {
     Connections(Arc<L4Route>),
 }
 
-/// A route as it was made, and from what.
+/// An encoded route and what it was built from.
 pub(super) struct MadeRoute {
     carried: Carried,
     body: RouteBody,
@@ -27,7 +27,7 @@ pub(super) struct MadeRoute {
 }
 
 impl Carried {
-    /// What a listener takes.
+    /// The routes attached to a listener.
     pub(super) fn by(listener: &Listener) -> impl Iterator<Item = Carried> {
         let requests = listener.routes.iter().map(|route| Carried::Requests(Arc::clone(route)));
         let calls = listener.grpc_routes.iter().map(|route| Carried::Calls(Arc::clone(route)));
@@ -68,7 +68,7 @@ impl Carried {
 }
 
 impl MadeRoute {
-    /// The one that is known, if it is made from the same; else another, of which what is the same stays.
+    /// Reuses `known` if its input is unchanged. Otherwise encodes only the changed parts.
     pub(super) fn anew(
         known: Option<MadeRoute>,
         name: &Reference,
@@ -104,7 +104,7 @@ impl MadeRoute {
         self.rules.values().map(Made::resource)
     }
 
-    /// Where it leads.
+    /// The clusters that it uses.
     pub(super) fn clusters(&self) -> Box<dyn Iterator<Item = &ClusterKey> + '_> {
         match &self.carried {
             Carried::Requests(route) | Carried::Calls(route) => {

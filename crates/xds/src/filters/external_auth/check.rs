@@ -1,4 +1,4 @@
-//! How a service is asked, and what of its answer counts.
+//! The check request, and which parts of the service's response are used.
 
 use std::time::Duration;
 
@@ -19,12 +19,12 @@ use super::{Owner, claims};
 use crate::routes::LISTENER_HEADER;
 use crate::values::{boolean, duration, exact, matcher, regex};
 
-/// How long a service may take to answer.
+/// How long the service may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The answer where a service has none.
+/// The status when the service fails or times out.
 const WITHOUT_ITS_WORD: i32 = 503;
 
-/// What no service changes: where a request goes, how long it is, and what belongs to its connection.
+/// Headers that no service may change: the host, framing and hop-by-hop headers.
 pub(super) const FIXED: [&str; 9] = [
     "connection",
     "content-length",
@@ -36,7 +36,7 @@ pub(super) const FIXED: [&str; 9] = [
     "transfer-encoding",
     "upgrade",
 ];
-/// Headers that speak of a service's answer itself: they go on to the backend only where they are listed.
+/// Headers that describe the service's own response. They reach the backend only if listed explicitly.
 const ABOUT_THE_ANSWER: [&str; 8] = [
     "content-encoding",
     "content-type",
@@ -48,13 +48,13 @@ const ABOUT_THE_ANSWER: [&str; 8] = [
     "x-envoy-upstream-service-time",
 ];
 
-/// The filter that asks a service in this cluster.
+/// The `ext_authz` filter for a service in this cluster.
 pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtAuthz {
     let seen = auth.request_headers.iter().map(|name| exact(name.as_str()));
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
-        // Rules are matched on what a listener's services leave of the request.
+        // Rules are matched against the request as modified by a listener's services.
         clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: false,
         status_on_error: Some(HttpStatus { code: WITHOUT_ITS_WORD }),
@@ -65,7 +65,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         }),
         allowed_headers: (seen.len() > 0).then(|| ListStringMatcher { patterns: seen.collect() }),
         disallowed_headers: Some(ListStringMatcher { patterns: vec![exact(LISTENER_HEADER)] }),
-        // Else what a service repeats of a client may hold a line's end, and begin another header or request.
+        // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
         decoder_header_mutation_rules: Some(untouched(&auth.protocol)),
         ..ExtAuthz::default()
@@ -118,10 +118,10 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
     }
 }
 
-/// The headers of an answer that are offered to the request: those listed, or all.
+/// The response headers that may be copied to the request: the listed ones, or all.
 ///
-/// `:status` is always one of them, and never taken. Envoy looks for the route anew only where an answer offers something, and
-/// would keep the one that it found by what the client claimed.
+/// `:status` is always included, though never copied. Envoy matches the route again only if the response offers
+/// some header, and would otherwise keep the route that it chose from the client's values.
 fn adopted(listed: &[HeaderName]) -> ListStringMatcher {
     let patterns = match listed {
         [] => vec![matcher(MatchPattern::SafeRegex(regex(".+")))],

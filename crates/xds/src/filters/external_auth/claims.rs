@@ -1,7 +1,9 @@
-//! Headers that only a service may set: what a client sends under their names goes, whether or not the service answers with them.
+//! Headers that only the authorization service may set. The client's values are removed, whether or not the service
+//! returns any.
 //!
-//! After the question nobody could tell whose a header is, so it goes before. Where the service is to see it, as it is with
-//! `Authorization` that is exchanged for another, it is kept aside for the question.
+//! After the check, their origin could not be told apart, so they are removed before it. A header that the service
+//! must see, such as an `Authorization` that it exchanges for another, is saved under a temporary name for the
+//! check request.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
@@ -14,7 +16,7 @@ use super::check::FIXED;
 use crate::filters::chain::SwitchedConfig;
 use crate::routes::formatted;
 
-/// Takes the claims out of a request.
+/// Removes the client's values from the request.
 pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     let kept = shown(auth).flat_map(|name| {
         [Action::Remove(aside(name)), Action::Append(formatted(&aside(name), &value_of(name)))]
@@ -22,12 +24,12 @@ pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     mutation(kept.chain(claimed(auth).map(|name| Action::Remove(name.to_owned()))))
 }
 
-/// The claims that the service sees, as headers of the question.
+/// The saved values that the service must see, as headers of the check request.
 pub(super) fn of_question(auth: &ExternalAuth) -> Vec<HeaderValue> {
     shown(auth).filter_map(|name| formatted(name, &value_of(&aside(name))).header).collect()
 }
 
-/// Takes away what was kept aside.
+/// Removes the saved values.
 pub(super) fn after(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     mutation(shown(auth).map(|name| Action::Remove(aside(name))))
 }

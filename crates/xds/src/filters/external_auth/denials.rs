@@ -1,7 +1,7 @@
-//! CORS on the refusals of rules that forward nothing, so that a page can read why it was refused.
+//! CORS headers on the denials of rules that forward nothing, so that a page can read why it was denied.
 //!
-//! Envoy changes headers of a filter's answer as the route says only where the route leads to a cluster. For the others a filter
-//! makes the changes, which every answer passes.
+//! Envoy applies a route's response header changes to a filter's local reply only if the route has a cluster. For
+//! other routes, a header mutation filter applies them, because every response passes it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
@@ -15,12 +15,12 @@ use crate::filters::chain::SwitchedConfig;
 /// The filter's name.
 pub(crate) const NAME: &str = "rule/answer";
 
-/// The filter, which changes nothing until a route says what.
+/// The filter, which does nothing until a route configures it.
 pub(super) fn filter() -> SwitchedConfig {
     super::header_mutation(Mutations::default())
 }
 
-/// What has the filter remove headers of answers, and then add some.
+/// The per-route configuration that removes and then adds these response headers.
 pub(crate) fn response_mutations(removed: Vec<String>, added: Vec<HeaderValueOption>) -> Any {
     let actions = removed.into_iter().map(Action::Remove).chain(added.into_iter().map(Action::Append));
     let response_mutations = actions.map(|action| Mutation { action: Some(action) }).collect();

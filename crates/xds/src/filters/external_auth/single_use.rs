@@ -25,7 +25,8 @@ pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
     auth.protocol != AuthProtocol::Grpc && auth.cluster.protocol == UpstreamProtocol::Http1
 }
 
-/// The filter that notes the scheme of such credentials, and never the token. It has to precede those that move headers.
+/// The filter that records the scheme of such credentials, but never the token. It must precede the filters that
+/// move headers.
 pub(super) fn detection() -> SwitchedConfig {
     // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
     let scheme = RegexMatchAndSubstitute {

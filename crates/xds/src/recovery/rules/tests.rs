@@ -1,4 +1,4 @@
-//! Whatever rules are at fault, in the end those are dropped, and all others are served.
+//! Whichever rules are faulty, exactly those are dropped and all others are served.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,25 +18,25 @@ use crate::settings::Settings;
 use crate::translate::Translator;
 
 const RULES_PER_ROUTE: usize = 4;
-/// What the Envoy of these tests refuses, wherever it stands.
+/// The mock Envoy rejects any table that contains this text.
 pub(in crate::recovery) const BAD: &str = "bad";
 
-/// What a rule is like; the numbers tell good ones apart.
+/// The kind of a test rule. The number distinguishes valid rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::recovery) enum Like {
     Good(u8),
-    /// Its action is refused.
+    /// Its action is rejected.
     BadAction,
-    /// Its only match is refused.
+    /// Its only match is rejected.
     BadMatch,
-    /// The second of its matches is refused.
+    /// Its second match is rejected.
     HalfBad,
-    /// What is expected in the place of the others.
+    /// This and the next three are the expected replacements.
     Failing,
     Widened,
     HalfWidened,
     Absent,
-    /// It asks a service first.
+    /// It has an ExternalAuth filter.
     Protected,
 }
 
@@ -45,7 +45,7 @@ impl Like {
         matches!(self, Like::BadAction | Like::BadMatch | Like::HalfBad)
     }
 
-    /// What has to stand in its place.
+    /// The expected replacement.
     pub(in crate::recovery) fn served(self) -> Like {
         match self {
             Like::BadAction => Like::Failing,
@@ -65,7 +65,7 @@ pub(in crate::recovery) fn id(place: usize) -> RuleId {
     RuleId { route, index: place % RULES_PER_ROUTE, name: None }
 }
 
-/// The cluster of a backend that is called so.
+/// The cluster of the backend with this name.
 fn cluster(name: &str) -> ClusterKey {
     let origin = origin("Service", name.to_owned());
     let endpoints = EndpointsKey { origin, port: 80, transport: Transport::Tcp };
@@ -135,7 +135,7 @@ fn routes(all: &[Like]) -> Vec<Arc<Route>> {
     numbered.chunks(RULES_PER_ROUTE).map(route).collect()
 }
 
-/// The table of these rules, as it is made from a model.
+/// Translates these rules into a route table.
 pub(in crate::recovery) fn table(all: &[Like]) -> Arc<Resource> {
     let gateway = origin("Gateway", "web".to_owned());
     let listener = Listener {
@@ -164,10 +164,10 @@ pub(in crate::recovery) fn table(all: &[Like]) -> Arc<Resource> {
     Arc::clone(snapshot.of(ResourceType::Routes).next().unwrap())
 }
 
-/// An Envoy that refuses what has the bad text in it.
+/// A mock Envoy that rejects tables that contain [`BAD`].
 #[derive(Default)]
 struct Judge {
-    /// Whether it quotes expressions that it refuses.
+    /// Whether its error messages quote the rejected expression.
     quotes: bool,
     has: Option<Arc<Resource>>,
     asked: usize,
@@ -182,13 +182,13 @@ impl Judge {
         self.has.as_ref().map(|has| &has.version)
     }
 
-    /// Its words, if it refuses.
+    /// Its error message, if it rejects the table.
     fn refuses(&self, resource: &Resource, rules: usize) -> Option<String> {
         let quoted = (0..rules).map(expression).find(|text| contains(resource, text)).filter(|_| self.quotes);
         contains(resource, BAD).then(|| format!("no: {}", quoted.unwrap_or_default()))
     }
 
-    /// Is asked until nothing is left to ask; what it serves meanwhile goes to `served`.
+    /// Receives variants until the search ends, and passes each accepted one to `served`.
     fn settle(&mut self, rules: &mut Rules, all: &[Like], mut served: impl FnMut(&Resource)) {
         let whole = table(all);
         loop {
@@ -232,8 +232,8 @@ fn any_like() -> impl Strategy<Value = Like> {
     ]
 }
 
-/// A rule that is edited among forty, by which its table is a tree: it is found at once, answers with 500, says so with the
-/// words, and serves when it is mended, while others change.
+/// With forty rules the table is a match tree. The rule is found immediately, responds 500, is reported with
+/// Envoy's message, stays dropped while others change, and is served again once fixed.
 #[test]
 fn one_edited_rule_is_dropped_alone() {
     let mut all = [Like::Good(0); 40];
@@ -259,9 +259,9 @@ fn one_edited_rule_is_dropped_alone() {
     assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&all).version), BTreeSet::new()));
 }
 
-/// Words that quote an expression find its rule among all of a table at once: everything else is served by the second try.
+/// All other rules are served from the second attempt on.
 #[test]
-fn quoted_words_find_the_rule() {
+fn an_error_that_quotes_an_expression_identifies_its_rule() {
     let mut all = [Like::Good(0); 100];
     all[61] = Like::HalfBad;
     let (mut rules, mut envoy) = (Rules::default(), Judge { quotes: true, ..Judge::default() });
@@ -276,9 +276,8 @@ fn quoted_words_find_the_rule() {
     );
 }
 
-/// Who is new begins without what another refused, and judges by itself.
 #[test]
-fn what_another_refused_is_doubted() {
+fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
     let all = [Like::Good(0), Like::BadAction, Like::Good(1), Like::BadMatch];
     let (mut first, mut strict) = (Rules::default(), Judge::default());
     strict.settle(&mut first, &all, |_| {});
@@ -308,9 +307,9 @@ fn what_another_refused_is_doubted() {
     );
 }
 
-/// While it is found out which rule is at fault, one that is to be protected is neither served as it was nor left out.
+/// It is neither served in its unprotected version nor left out.
 #[test]
-fn a_suspect_that_protects_is_closed_until_its_turn() {
+fn a_protected_candidate_responds_500_until_it_is_tested() {
     for before in [&[Like::Good(0); 4][..], &[]] {
         let (mut rules, mut envoy) = (Rules::default(), Judge::default());
         if !before.is_empty() {
@@ -328,9 +327,8 @@ fn a_suspect_that_protects_is_closed_until_its_turn() {
     }
 }
 
-/// What is wrong with a table beside its rules is not laid to these.
 #[test]
-fn a_fault_of_no_rule_refuses_the_table() {
+fn a_fault_outside_the_rules_rejects_the_whole_table() {
     let whole = table(&[Like::Good(0), Like::Good(1)]);
     let mut rules = Rules::default();
     let mut forms = 0;
@@ -349,8 +347,8 @@ fn a_fault_of_no_rule_refuses_the_table() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// Edits of any rules, after any others: exactly the bad ones are dropped, the table is what it would be without them,
-    /// and a rule that was good and is good is never missed meanwhile.
+    /// For any sequence of edits, the final table equals one built with the replacements, and a rule that stays
+    /// valid is served throughout.
     #[test]
     fn exactly_the_bad_rules_are_dropped(
         tables in prop::collection::vec(prop::collection::vec(any_like(), 1..14), 1..5),

@@ -1,4 +1,4 @@
-//! What is written means within the whole what was meant of the part.
+//! A rewritten expression matches `:path` exactly when the original matches its part.
 
 use portcullis_model::{Pattern, QueryMatch, ValueMatch};
 use portcullis_routing::decoded;
@@ -33,7 +33,7 @@ fn takes(expression: &str, text: &str) -> bool {
     regex::Regex::new(&format!("^(?:{expression})$")).unwrap().is_match(text)
 }
 
-/// The first parameter of the name, as the native data plane compares it.
+/// Whether the first parameter with this name matches, as the native proxy compares it.
 fn meant(name: &str, value: &ValueMatch, query: &str) -> bool {
     let mut parameters = query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
     let first = parameters.find(|(raw, _)| decoded(raw).eq(name.bytes()));
@@ -42,7 +42,7 @@ fn meant(name: &str, value: &ValueMatch, query: &str) -> bool {
 
 proptest! {
     #[test]
-    fn paths_are_taken_whatever_the_query(
+    fn paths_match_regardless_of_the_query(
         pattern in prop::sample::select(&PATTERNS[..]), path in "/[ab]|/[abcAB12/%]{0,5}", query in "(\\?[abc/?=]{0,4})?",
     ) {
         let whole = format!(r"{}(?:\?.*)?", of_whole_path(pattern).unwrap());
@@ -50,9 +50,9 @@ proptest! {
         prop_assert_eq!(takes(&whole, &format!("{path}{query}")), meant, "{} {}", pattern, whole);
     }
 
-    /// Values of parameters in which a percent sign begins no escape are known where they are texts.
+    /// Includes percent signs that start no escape.
     #[test]
-    fn texts_are_found_however_they_are_escaped(
+    fn literals_match_however_they_are_encoded(
         name in "[aé%&=]{1,3}", text in "[a1é%&= ]{0,3}", query in "([aé1&=]|%61|%C3|%a9|%25|%26|%3d|%|%6){0,12}",
     ) {
         let value = ValueMatch::Exact(text.as_str().into());
@@ -64,7 +64,7 @@ proptest! {
     }
 
     #[test]
-    fn patterns_see_what_is_escaped(
+    fn patterns_match_decoded_values(
         pattern in prop::sample::select(&["[0-9]+|a.*", "[^a]*", "a|b", ".", "", "x?[&=]"][..]),
         query in "([ab12&=]|%61|%31|%26|%3D|%25){0,8}",
     ) {
@@ -75,9 +75,9 @@ proptest! {
     }
 }
 
-/// The end of a path in its middle, and the ends of words that may be escaped, are nothing that the whole shows.
+/// These are an anchor in the middle of a path, and word boundaries in a value that may be encoded.
 #[test]
-fn what_the_whole_does_not_show_is_not_written() {
+fn inexpressible_patterns_are_not_rewritten() {
     assert_eq!(of_path("/(a$)*b"), None);
     assert_eq!(of_parameter(r"a\b.*"), None);
 }

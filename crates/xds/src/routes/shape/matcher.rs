@@ -1,4 +1,4 @@
-//! Trees of routes as they are encoded: the message `xds.type.matcher.v3.Matcher`, with the fields that we set.
+//! Match trees with a deterministic encoding: the fields of `xds.type.matcher.v3.Matcher` that we set.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub(crate) struct Matcher {
     pub(crate) matcher_type: Option<MatcherType>,
 }
 
-/// The choice `matcher_type` of a matcher.
+/// A matcher's `matcher_type` oneof.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(crate) enum MatcherType {
     #[prost(message, tag = "1")]
@@ -23,7 +23,7 @@ pub(crate) enum MatcherType {
     Tree(MatcherTree),
 }
 
-/// `xds.type.matcher.v3.Matcher.MatcherList`: the first of its matchers that takes a request has it.
+/// `xds.type.matcher.v3.Matcher.MatcherList`. The first matcher that matches wins.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct MatcherList {
     #[prost(message, repeated, tag = "1")]
@@ -62,7 +62,7 @@ pub(crate) struct OnMatch {
     pub(crate) on_match: Option<Then>,
 }
 
-/// The choice `on_match`.
+/// The `on_match` oneof.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(crate) enum Then {
     #[prost(message, tag = "1")]

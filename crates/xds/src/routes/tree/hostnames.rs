@@ -1,6 +1,6 @@
 //! Finds the hostnames of a request within a shared virtual host.
 //!
-//! Envoy's maps compare `:authority` as it is written, with its case, its port and a trailing dot. So hostnames are regular
+//! Envoy's maps compare `:authority` literally, including case, port and a trailing dot. So hostnames are regular
 //! expressions in a radix tree of their suffixes.
 
 use portcullis_model::HostPattern;
@@ -11,7 +11,7 @@ use super::{HostMatches, Step, first_of};
 use crate::routes::matching::quoted;
 use crate::routes::shape::OnMatch;
 
-/// A hostname from its end: that of a wildcard begins those of all hostnames below it.
+/// A hostname reversed, so that a wildcard's key is a prefix of the keys that it covers.
 pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {
     match hostname {
         HostPattern::Any => String::new(),
@@ -20,7 +20,7 @@ pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {
     }
 }
 
-/// A regular expression for the values of `:authority` that a hostname takes.
+/// A regular expression for the `:authority` values that match a hostname.
 pub(in crate::routes) fn authorities(hostname: &HostPattern) -> String {
     match hostname {
         HostPattern::Any => ".*".to_owned(),
@@ -41,7 +41,7 @@ fn ends_with(reversed: &str) -> Predicate {
     predicate::matching(":authority", expression("[^:]*", &reversed.chars().rev().collect::<String>()))
 }
 
-/// Tries what `make` gives for each hostname of a request, the most specific first.
+/// Steps that try the result of `make` for each hostname that matches a request, most specific first.
 pub(super) fn steps<'r>(
     hosts: &[HostMatches<'r>],
     make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
@@ -62,7 +62,7 @@ fn steps_of(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
     nodes.into_iter().filter_map(step).collect()
 }
 
-/// Holds if the predicate of any hostname of a request does; nothing if there is none.
+/// Holds if the predicate of any matching hostname does. `None` if there are no hostnames.
 pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
     let each =
         hosts.filter_map(|(host, holds)| Some((reversed(host), predicate::all(vec![is(host), holds])?)));

@@ -1,4 +1,4 @@
-//! What a route asks for, as a tree asks for it: by headers alone.
+//! Route matches as match tree predicates, which can test only headers.
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
@@ -19,23 +19,23 @@ pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list:
 
 const PATH: &str = ":path";
 
-/// What a route asks for.
+/// The conditions of a route.
 pub(super) struct Wanted {
     pub(super) place: Place,
     others: Vec<Predicate>,
 }
 
-/// Which paths a route takes.
+/// The paths that a route matches.
 pub(super) enum Place {
     Exact(String),
-    /// The path and all below it; the root is empty.
+    /// A path prefix. The root is empty.
     Below(String),
     Pattern(Predicate),
     Any,
 }
 
 impl Wanted {
-    /// What a match of a list asks for; nothing where it cannot be asked of headers alone.
+    /// The conditions of a route match. `None` if headers alone cannot express them.
     pub(super) fn of(wanted: &RouteMatch) -> Option<Wanted> {
         if !wanted.query_parameters.is_empty() {
             return None;
@@ -44,12 +44,12 @@ impl Wanted {
         Some(Wanted { place: place(wanted.path_specifier.as_ref()?)?, others })
     }
 
-    /// What takes every request.
+    /// Matches every request.
     pub(super) fn everything() -> Wanted {
         Wanted { place: Place::Any, others: Vec::new() }
     }
 
-    /// All that is asked for, where the path decides nothing else; nothing where everything is taken.
+    /// All conditions as one predicate, including the path. `None` if it matches everything.
     pub(super) fn all(self) -> Option<Predicate> {
         let path = match self.place {
             Place::Exact(path) => Some(is(&path)),
@@ -61,12 +61,13 @@ impl Wanted {
     }
 }
 
-/// All of these; nothing if there is none.
+/// The conjunction. `None` if the list is empty.
 pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
     combined(predicates, MatchType::AndMatcher)
 }
 
-/// Any of a radix tree; nothing if there is none. `begins` holds for the requests that a branch of this key may take.
+/// The disjunction of a radix tree's predicates. `None` if it is empty. `begins` guards the branch with a given
+/// key.
 pub(super) fn any_in(nodes: Vec<Node<Predicate>>, begins: &impl Fn(&str) -> Predicate) -> Option<Predicate> {
     let each = nodes.into_iter().filter_map(|node| match node {
         Node::Leaf(predicate) => Some(predicate),
@@ -75,7 +76,7 @@ pub(super) fn any_in(nodes: Vec<Node<Predicate>>, begins: &impl Fn(&str) -> Pred
     combined(each.collect(), MatchType::OrMatcher)
 }
 
-/// Envoy takes no list of fewer than two.
+/// Envoy requires at least two predicates in a list.
 fn combined(mut predicate: Vec<Predicate>, how: fn(PredicateList) -> MatchType) -> Option<Predicate> {
     match predicate.len() {
         0 | 1 => predicate.pop(),
@@ -96,7 +97,7 @@ pub(super) fn path_starts_with(text: &str) -> Predicate {
     single(PATH, MatchPattern::Prefix(text.to_owned()), false)
 }
 
-/// That a header matches a regular expression.
+/// Matches a header against a regular expression.
 pub(super) fn matching(name: &str, expression: String) -> Predicate {
     single(name, MatchPattern::SafeRegex(regex(expression)), false)
 }
@@ -115,12 +116,12 @@ fn place(path: &PathSpecifier) -> Option<Place> {
     }
 }
 
-/// This path, whatever its query.
+/// Matches this path with any query.
 pub(super) fn is(path: &str) -> Predicate {
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), MatchPattern::Prefix(format!("{path}?"))])
 }
 
-/// This path or one below it, whatever the query.
+/// Matches this path prefix with any query.
 pub(super) fn is_below(path: &str) -> Predicate {
     let [below, asked] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), below, asked])
@@ -131,7 +132,7 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) }
 }
 
-/// What a route asks of a header. A missing header fits no predicate, and so fits every negated one.
+/// A header matcher as a predicate. A missing header matches no predicate, and so matches every negated one.
 pub(super) fn of_header(wanted: &HeaderMatcher) -> Option<Predicate> {
     if wanted.invert_match != wanted.treat_missing_header_as_empty {
         return None;

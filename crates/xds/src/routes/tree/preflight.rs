@@ -1,8 +1,8 @@
 //! CORS preflight requests in a match tree.
 //!
-//! A preflight request is answered by the first match that it announces, if that has CORS, and else routed like any other
-//! ([`crate::routes::announced`]). A list repeats the later routes for that. A tree can negate: it answers unless an earlier match
-//! without CORS is announced, and the request otherwise goes on to the ordinary routes.
+//! The first match that a preflight announces responds to it if it has CORS. Otherwise the preflight is routed like
+//! any other request ([`crate::routes::announced`]). A list has to copy the later routes for that. A tree can
+//! negate instead: it responds unless an earlier match without CORS is announced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -19,13 +19,13 @@ use crate::routes::shape::{OnMatch, Route};
 use crate::routes::{Site, rule};
 use crate::values::exact;
 
-/// Into how many parts a sequence of matches with and without CORS is split at each level.
+/// The fan-out when a sequence of matches with and without CORS is split.
 const PARTS: usize = 4;
 
-/// The step that answers preflight requests; none if no rule has CORS.
+/// The step that responds to preflight requests. `None` if no rule has CORS.
 pub(super) fn step(hosts: &[HostMatches<'_>], site: &Site<'_>) -> Option<Step> {
     let paths = CorsPaths::of(hosts)?;
-    // Of the hostnames so far, by their keys: that a request announces a match without CORS.
+    // For each hostname so far, by key: the predicate that a request announces a match without CORS.
     let mut passing: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut answers = BTreeMap::new();
     for host in hosts {
@@ -44,7 +44,7 @@ pub(super) fn step(hosts: &[HostMatches<'_>], site: &Site<'_>) -> Option<Step> {
     Some(Step { when: predicate::of_header(&header(":method", exact("OPTIONS"))), then })
 }
 
-/// Answers a request if the first of these matches that it announces has CORS.
+/// Responds to a preflight if the first of these matches that it announces has CORS.
 fn first_announced(matches: &[&Ordered<'_>], site: &Site<'_>) -> Option<OnMatch> {
     let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
     in_parts(&runs, site)
@@ -75,7 +75,7 @@ fn answers(ordered: &Ordered<'_>) -> Vec<Route> {
     answering(ordered.rule).map(routes).unwrap_or_default()
 }
 
-/// That a request announces one of these matches that has no CORS; nothing if there is none.
+/// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
 fn passes(matches: &[&Ordered<'_>]) -> Option<Predicate> {
     let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
         let key = literal(ordered.matched).unwrap_or_default();
@@ -85,7 +85,7 @@ fn passes(matches: &[&Ordered<'_>]) -> Option<Predicate> {
     predicate::any_in(radix::of(each.collect()), &predicate::path_starts_with)
 }
 
-/// The text with which all paths of a match begin, unless it is a regular expression.
+/// The literal prefix of a match's paths, unless it is a regular expression or a gRPC match.
 fn literal(matched: &Match) -> Option<String> {
     match &matched.path {
         PathMatch::Exact(path) => Some(canonical(path).into_owned()),
@@ -94,7 +94,7 @@ fn literal(matched: &Match) -> Option<String> {
     }
 }
 
-/// The paths of all matches with CORS, each as a prefix. A match that shares no path with them decides nothing.
+/// The paths of all matches with CORS, as prefixes. A match that overlaps none of them does not affect preflights.
 struct CorsPaths(BTreeSet<String>);
 
 impl CorsPaths {

@@ -1,6 +1,6 @@
 //! A radix tree of logarithmic depth, for lookups that Envoy's own maps cannot do.
 
-/// Items up to which a list is not split.
+/// The longest list that is not split.
 const LEAVES: usize = 8;
 /// A branch holds at most this fraction of its parent's items; a larger part is split within the parent.
 const FAN_OUT: usize = 4;
@@ -46,7 +46,7 @@ fn leaves<T>(items: Vec<(String, T)>) -> impl Iterator<Item = Node<T>> {
     items.into_iter().map(|(_, item)| Node::Leaf(item))
 }
 
-/// Of sorted items.
+/// The common prefix of sorted items.
 fn common_prefix<T>(items: &[(String, T)]) -> &[u8] {
     let (Some((first, _)), Some((last, _))) = (items.first(), items.last()) else { return &[] };
     let length = first.bytes().zip(last.bytes()).take_while(|(one, other)| one == other).count();
@@ -57,7 +57,7 @@ fn common_prefix<T>(items: &[(String, T)]) -> &[u8] {
 mod tests {
     use super::*;
 
-    /// The keys that begin a text, in the order in which they are found; adds the entries that are looked at.
+    /// The keys that are prefixes of `text`, in lookup order. Adds the number of visited entries to `looked_at`.
     fn lookup(nodes: &[Node<String>], text: &str, looked_at: &mut usize) -> Vec<String> {
         *looked_at += nodes.len();
         let found = nodes.iter().flat_map(|node| match node {

@@ -1,4 +1,4 @@
-//! Routes that follow each other in a list and are found at once.
+//! Consecutive routes that one lookup can search.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use crate::routes::shape::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch}
 
 /// Entries of one kind of path.
 pub(super) enum Run {
-    /// Of whole paths, each of which excludes the others.
+    /// Exact paths, which never overlap.
     Exact(BTreeMap<String, Vec<Entry>>),
-    /// Of paths and what is below them, the longer ones first where both take a request.
+    /// Path prefixes. The longest match wins.
     Below(BTreeMap<String, Vec<Entry>>),
-    /// Of patterns, or of any path, one after the other.
+    /// Regular expressions and catch-all entries, tried in order.
     Listed(Vec<Entry>),
 }
 
@@ -27,7 +27,7 @@ impl Run {
         run
     }
 
-    /// Whether what comes next in the list may be of the run, and is not found too early then.
+    /// Whether the next entry can join the run without overtaking an earlier one.
     pub(super) fn takes(&self, entry: &Entry) -> bool {
         match (self, &entry.wanted.place) {
             (Run::Exact(_), Place::Exact(_)) | (Run::Listed(_), Place::Pattern(_) | Place::Any) => true,
@@ -36,7 +36,7 @@ impl Run {
         }
     }
 
-    /// Adds an entry that the run takes.
+    /// Adds an entry that can join the run.
     pub(super) fn push(&mut self, entry: Entry) {
         let entries = match (self, &entry.wanted.place) {
             (Run::Exact(run), Place::Exact(path)) | (Run::Below(run), Place::Below(path)) => {
@@ -48,7 +48,7 @@ impl Run {
         entries.push(entry);
     }
 
-    /// As steps, which find nothing where none of the entries takes a request.
+    /// The run as steps, which fall through if no entry matches.
     pub(super) fn steps(self) -> Vec<Step> {
         match self {
             Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is))],
@@ -59,13 +59,13 @@ impl Run {
     }
 }
 
-/// The paths above one, from the nearest to the root, which is empty.
+/// The ancestors of a path, from its parent to the root, which is empty.
 pub(super) fn above(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(path.rsplit_once('/'), |(above, _)| above.rsplit_once('/')).map(|(above, _)| above)
 }
 
-/// Entries by path. Envoy compares beginnings of texts, the longest first, so each place asks whether an element of the path
-/// ends there.
+/// A prefix map of entries. Envoy matches string prefixes, longest first, so each one also checks for a segment
+/// boundary.
 fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
     let places = run.into_iter().filter_map(|(path, entries)| {
         let then = first_of(entries.into_iter().map(|entry| entry.anywhere().step()))?;
@@ -83,7 +83,7 @@ fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Pre
 }
 
 impl Entry {
-    /// The same where the path is known.
+    /// The entry without its path condition.
     fn anywhere(mut self) -> Entry {
         self.wanted.place = Place::Any;
         self

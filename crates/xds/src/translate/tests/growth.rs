@@ -8,7 +8,7 @@ use portcullis_model::{
 use super::*;
 use crate::over_limit::rules_over_limit;
 
-/// A route for a hostname with one rule, which `change` may make special.
+/// A route for a hostname, with one rule that `change` may modify.
 fn route_for(number: u16, hostname: &str, change: impl FnOnce(&mut Rule)) -> Arc<Route> {
     let usual = route(1, &format!("/p{number}"));
     let origin = origin("HTTPRoute", number);
@@ -29,7 +29,7 @@ fn with_routes(count: u16, route: impl Fn(u16) -> Arc<Route>) -> Model {
     with_listeners([Listener { routes, ..Listener::clone(&listener(1, "/")) }].into_iter())
 }
 
-/// One route in ten is for the wildcard, as is each of the others for a hostname below it.
+/// Every tenth route is for the wildcard, and each of the others for a hostname that it covers.
 fn below_wildcard(number: u16) -> String {
     if number.is_multiple_of(10) { "*.example.com".to_owned() } else { format!("h{number}.example.com") }
 }
@@ -56,7 +56,7 @@ fn bytes(model: Model) -> usize {
     ResourceType::ENVOY.iter().flat_map(|kind| snapshot.of(*kind)).map(|one| one.body.value.len()).sum()
 }
 
-/// At each size an object costs no more than `budget` bytes.
+/// Asserts that an object costs at most `budget` bytes at every size.
 fn is_linear(shape: &str, budget: usize, model: impl Fn(u16) -> Model) {
     for count in [100, 1_000, 10_000] {
         let bytes = bytes(model(count));
@@ -83,7 +83,7 @@ fn nested_wildcards_do_not_multiply_routes() {
     });
 }
 
-/// The pattern that manifests for ingress-nginx have, with an end in its middle.
+/// Uses the pattern common in ingress-nginx manifests, with an end anchor in the middle.
 #[test]
 fn regular_expressions_of_a_wildcard_are_not_multiplied() {
     let regex = |rule: &mut Rule| {
@@ -100,7 +100,7 @@ fn regular_expressions_of_a_wildcard_are_not_multiplied() {
     is_linear("regular expressions", 2_000, |count| with_routes(count, route));
 }
 
-/// Each match without CORS may leave a preflight request to any later one.
+/// Each match without CORS may pass a preflight on to any later one.
 #[test]
 fn cors_does_not_multiply_matches() {
     let by_header = |number: u16, rule: &mut Rule| {
@@ -155,7 +155,8 @@ fn https_listeners_do_not_multiply_client_cas() {
     assert!(more < 20 * 1_000, "20 more CAs cost {more} bytes");
 }
 
-/// A query that asks for the end of a word needs lists. Within the limit it is served; past it the rule is named.
+/// A query pattern with a word boundary needs route lists. Within the limit it is served, and beyond it the rule is
+/// reported.
 #[test]
 fn lists_end_at_their_limit() {
     let route = |n: u16| {

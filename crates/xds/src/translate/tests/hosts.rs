@@ -1,21 +1,21 @@
-//! A change of one virtual host is not the work of all.
+//! A change rebuilds only the virtual hosts that it touches.
 
 use super::*;
 use crate::routes::HOSTS;
 
-/// A route for a hostname, or some.
+/// A route for these hostnames.
 fn for_hosts(number: u16, path: &str, hostnames: &[&str]) -> Arc<Route> {
     let hostnames = hostnames.iter().map(|hostname| HostPattern::parse(hostname)).collect();
     Arc::new(Route { hostnames, ..Route::clone(&route(number, path)) })
 }
 
-/// A model whose first port alone is there, with these routes.
+/// Reduces the model to its first port, with these routes.
 fn with_routes(model: &mut Model, routes: Vec<Arc<Route>>) {
     let routed = Listener { routes: routes.into(), ..Listener::clone(&listener(1, "/a")) };
     model.ports = [(address(1), Port { listeners: vec![Arc::new(routed)].into() }.into())].into();
 }
 
-/// How many virtual hosts are made for a model; what comes of it is what would be made afresh.
+/// How many virtual hosts an update builds. Also asserts that it equals a fresh translation.
 fn made(translator: &mut Translator, model: &Model) -> usize {
     let before = HOSTS.get();
     translator.update(&Arc::new(model.clone()));
@@ -25,7 +25,7 @@ fn made(translator: &mut Translator, model: &Model) -> usize {
 }
 
 #[test]
-fn a_virtual_host_is_made_anew_where_its_own_routes_change() {
+fn a_virtual_host_is_rebuilt_when_its_own_routes_change() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
     let mut routes = vec![
         for_hosts(1, "/a", &["a.test"]),
@@ -49,7 +49,7 @@ fn a_virtual_host_is_made_anew_where_its_own_routes_change() {
     assert_eq!(made(&mut translator, &model), 5, "one that is for all hosts is a part of each");
 }
 
-/// What a listener has beside routes and TLS is a part of each of its virtual hosts.
+/// Every listener setting other than routes and TLS affects all its virtual hosts.
 #[test]
 fn virtual_hosts_follow_their_listener() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
@@ -64,8 +64,8 @@ fn virtual_hosts_follow_their_listener() {
     }
 }
 
-/// A cluster that another certificate is shown to has another name, in the virtual hosts that lead to it alone; one that is
-/// not there has none until it is.
+/// A new client certificate renames a cluster, which rebuilds only the virtual hosts that use it. A missing cluster
+/// gets its name once it exists.
 #[test]
 fn virtual_hosts_follow_the_names_of_their_clusters() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());

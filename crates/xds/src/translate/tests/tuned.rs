@@ -1,11 +1,12 @@
-//! What Envoys alone do is in the resources that it is about.
+//! Envoy-only telemetry settings appear in the right resources.
 
 use portcullis_model::{Sampler, Share, SpanNames, Statistics, Tag, Tracer, Tracing, Tuning};
 use serde_json::{Value, json};
 
 use super::*;
 
-/// The listener of the first port, the clusters and the virtual hosts, as they are shown, of a model with this tuning.
+/// The first port's connection manager, the clusters and the virtual hosts as JSON, for a model with these
+/// settings.
 fn shown(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
     let mut model = model();
     let tuned = Listener { tuning: Arc::new(tuning), ..Listener::clone(&listener(1, "/a")) };
@@ -40,7 +41,7 @@ fn tracing() -> Tracing {
     }
 }
 
-/// Who is told is a cluster, which comes and goes with the listener that tells.
+/// The collector's cluster exists only while a listener uses it.
 #[test]
 fn traces_go_to_a_cluster() {
     let mut translator = Translator::new(Settings::default());
@@ -78,9 +79,9 @@ fn traces_go_to_a_cluster() {
     assert!(!is_there(&clusters));
 }
 
-/// What is counted is changed at clusters and virtual hosts, though they lead where they led.
+/// They are updated although no route changes.
 #[test]
-fn statistics_are_of_clusters_and_virtual_hosts() {
+fn statistics_are_configured_on_clusters_and_virtual_hosts() {
     let mut translator = Translator::new(Settings::default());
     let counted = |clusters: &Value| {
         let cluster =

@@ -1,4 +1,4 @@
-//! What is different where the other end is a proxy of ours.
+//! Where the protocol differs for native proxies.
 
 use std::collections::BTreeSet;
 
@@ -23,10 +23,10 @@ fn whole() -> World {
     ResourceType::NATIVE.into_iter().map(|kind| ((kind, "a"), 0)).collect()
 }
 
-/// Nothing is waited for between types: a proxy that starts has everything after one round trip, what binds last; and what
-/// goes does so when all that is new was taken, what is bound first.
+/// A starting proxy has everything after one round trip, ports last. Removals follow once all additions are
+/// acknowledged, ports first.
 #[test]
-fn everything_comes_at_one_go_and_goes_when_that_was_taken() {
+fn additions_are_sent_together_and_removals_after_their_ack() {
     let mut client = client(&whole());
     let order =
         [NativeEndpoints, NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
@@ -48,9 +48,9 @@ fn everything_comes_at_one_go_and_goes_when_that_was_taken() {
     }
 }
 
-/// Every type is answered though there is nothing of it: until then a proxy does not know that it has everything.
+/// Otherwise a proxy could not know that its configuration is complete.
 #[test]
-fn what_there_is_nothing_of_is_answered_too() {
+fn empty_types_get_a_response_too() {
     let mut client = client(&World::new());
     let mut answered = BTreeSet::new();
     while let Some((kind, brought, _)) = next(&mut client) {
@@ -60,7 +60,6 @@ fn what_there_is_nothing_of_is_answered_too() {
     assert_eq!(answered, ResourceType::NATIVE.into_iter().collect());
 }
 
-/// One rule changed is one resource in one response.
 #[test]
 fn a_changed_rule_is_all_that_is_sent() {
     let mut known = whole();
@@ -74,9 +73,9 @@ fn a_changed_rule_is_all_that_is_sent() {
     assert_eq!(next(&mut client), None);
 }
 
-/// The refusal of one of seven rules leaves the others with the proxy: they are not sent again.
+/// When one of seven rules is rejected, the others are not sent again.
 #[test]
-fn the_rest_of_a_refused_response_is_taken() {
+fn the_rest_of_a_nacked_response_is_accepted() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
     let mut rules: World = names.into_iter().map(|name| ((NativeRule, name), 0)).collect();
     rules.insert((NativeRule, "d"), POISON);
@@ -98,9 +97,9 @@ fn the_rest_of_a_refused_response_is_taken() {
     assert!(client.notices.contains(&Notice::Settled(1)));
 }
 
-/// A proxy of ours waits for all that there is until it has refused it: after a reconnection it is sent that again.
+/// A native proxy waits for every referenced resource until it has accepted or rejected it.
 #[test]
-fn what_was_refused_is_sent_again_on_the_next_stream() {
+fn a_rejected_resource_is_sent_again_on_the_next_stream() {
     let mut client = client(&world([(NativeRule, "a", 0), (NativeRule, "b", POISON)]));
     client.finish(Manner::Named);
     client.notices.clear();
@@ -109,9 +108,8 @@ fn what_was_refused_is_sent_again_on_the_next_stream() {
     assert_eq!(refused(&client), ["b"]);
 }
 
-/// Who takes one engine's types keeps what it has when another engine's are published in their place.
 #[test]
-fn what_is_for_another_engine_says_nothing() {
+fn a_snapshot_for_another_engine_is_ignored() {
     let mut ours = client(&whole());
     ours.finish(Manner::Named);
     let had = ours.has.clone();

@@ -1,4 +1,4 @@
-//! Nothing that a client has refers to what it does not have.
+//! A client never has a dangling reference.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use crate::server::edition::Edition;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
-/// A listener of a name has the route table of that name, which leads to the cluster of that name and, depending on its
-/// flavour, to another. `flavours` has no entry for what does not exist.
+/// Each listener uses the route table of the same name. That refers to the cluster of the same name and, depending
+/// on its flavour, to a second one. Names missing from `flavours` do not exist.
 fn coherent(flavours: &BTreeMap<&'static str, u8>) -> World {
     let mut world = World::new();
     for (name, flavour) in flavours {
@@ -30,7 +30,7 @@ fn clusters(flavour: u8) -> Option<&'static str> {
     NAMES.get(usize::from(flavour)).copied()
 }
 
-/// Does what Envoy does: what it takes it looks up, and what it has no more it does not ask for.
+/// Subscribes and unsubscribes as Envoy does, following the resources that the client has.
 fn follow(client: &mut Client) {
     for (kind, referred) in [(Cluster, Endpoints), (Listener, Routes)] {
         for name in NAMES {
@@ -49,7 +49,7 @@ fn version_of(kind: ResourceType, flavour: u8, name: &str) -> String {
     super::super::world::version(kind, name, flavour)
 }
 
-/// The clusters that a route table of the client leads to and that it lacks, or lacks the endpoints of.
+/// The clusters that the client's route tables refer to, but that it lacks or has no endpoints for.
 fn missing(client: &Client) -> Vec<(&'static str, &'static str)> {
     let mut missing = Vec::new();
     for table in NAMES {
@@ -67,8 +67,8 @@ fn missing(client: &Client) -> Vec<(&'static str, &'static str)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
-    /// Clusters come before the routes that lead to them, with their endpoints, and go after these, however slowly and
-    /// irregularly a client answers. `steps`: publish a world, or receive or process so many responses.
+    /// Clusters and their endpoints arrive before the routes that use them and are removed after them, however
+    /// slowly the client replies. Each step may publish, then receives and processes some responses.
     #[test]
     fn make_before_break(
         steps in prop::collection::vec((prop::option::weighted(0.3, worlds()), 0..3_usize, 0..3_usize), 1..60),

@@ -12,7 +12,7 @@ use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes, 
 use crate::server::edition::Edition;
 use crate::server::event::RefusalReason;
 
-/// A client that nothing was sent to yet, and the world that is published.
+/// A client that has not received anything yet, with this world published.
 fn client(world: &World) -> Client {
     let mut client = Client::new(poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
     publish(&mut client, world);
@@ -28,7 +28,7 @@ pub(super) fn world<const N: usize>(entries: [(ResourceType, &'static str, u8); 
     entries.into_iter().map(|(kind, name, flavour)| ((kind, name), flavour)).collect()
 }
 
-/// A response in short: its type, what it brings, what it takes away.
+/// A response's type, added names and removed names.
 pub(super) type Short = (ResourceType, Vec<String>, Vec<String>);
 
 pub(super) fn short(response: &DeltaDiscoveryResponse) -> Short {
@@ -49,7 +49,7 @@ pub(super) fn takes(kind: ResourceType, names: &[&str]) -> Option<Short> {
     Some((kind, Vec::new(), names.iter().map(ToString::to_string).collect()))
 }
 
-/// The names of what was refused.
+/// The names of the rejected resources.
 pub(super) fn refused(client: &Client) -> Vec<String> {
     let name = |notice: &Notice| match notice {
         Notice::Refused(_, refusal) => Some(refusal.resource.name.to_string()),
@@ -58,9 +58,9 @@ pub(super) fn refused(client: &Client) -> Vec<String> {
     client.notices.iter().filter_map(name).collect()
 }
 
-/// Before anything is published a client waits; an empty publication is an answer too.
+/// An empty snapshot, in contrast, is sent.
 #[test]
-fn nothing_published_is_not_nothing_there() {
+fn a_client_waits_until_something_is_published() {
     let mut client = Client::new(BTreeSet::new());
     assert_eq!(next(&mut client), None);
     publish(&mut client, &World::new());
@@ -71,7 +71,7 @@ fn nothing_published_is_not_nothing_there() {
     assert_eq!(next(&mut client), None);
 }
 
-/// What a reconnecting client has is not sent again, what has changed is, and what is no more is taken away, last.
+/// Unchanged resources are not sent again, and removals come last.
 #[test]
 fn a_reconnecting_client_gets_what_it_lacks() {
     let mut client =
@@ -94,7 +94,7 @@ fn a_reconnecting_client_gets_what_it_lacks() {
     assert_eq!(next(&mut client), takes(Cluster, &["b"]));
 }
 
-/// An equal snapshot changes nothing, and is settled at once.
+/// It also settles immediately.
 #[test]
 fn an_equal_snapshot_sends_nothing() {
     let same = world([(Cluster, "a", 0), (Listener, "a", 0)]);
@@ -107,9 +107,9 @@ fn an_equal_snapshot_sends_nothing() {
     assert_eq!(client.notices, [Notice::Settled(2)]);
 }
 
-/// Names that do not exist are answered: as removed. When they come, they are sent.
+/// The resource is sent once it exists.
 #[test]
-fn an_absent_name_is_answered() {
+fn an_absent_name_is_reported_as_removed() {
     let mut client = client(&World::new());
     client.finish(Manner::Named);
     client.subscribe(Routes, "a");
@@ -120,9 +120,9 @@ fn an_absent_name_is_answered() {
     assert_eq!(next(&mut client), brings(Routes, &["a"]));
 }
 
-/// Who subscribes again has perhaps forgotten: it is answered although it is up to date. Who unsubscribes hears no more.
+/// The client may have discarded the resource. After unsubscribing it gets no more updates.
 #[test]
-fn subscriptions_are_answered_each_time() {
+fn every_subscription_gets_a_response() {
     let mut client = client(&world([(Secret, "a", 0)]));
     client.subscribe(Secret, "a");
     client.finish(Manner::Named);
@@ -134,7 +134,7 @@ fn subscriptions_are_answered_each_time() {
     assert_eq!(next(&mut client), None);
 }
 
-/// Endpoints are sent while clusters and listeners wait for an answer, and each time.
+/// They are sent even while clusters and listeners await an ACK.
 #[test]
 fn endpoints_wait_for_nothing() {
     let mut client = client(&world([(Cluster, "a", 0), (Endpoints, "a", 0)]));
@@ -150,7 +150,7 @@ fn endpoints_wait_for_nothing() {
     }
 }
 
-/// A client that never answers holds a change back only so long, and remembers no more than the newest snapshot.
+/// It delays each change only up to the timeout, and intermediate snapshots are skipped.
 #[test]
 fn a_silent_client_gets_everything_in_the_end() {
     let mut client = client(&world([(Cluster, "a", 0), (Listener, "a", 0)]));
@@ -169,9 +169,8 @@ fn a_silent_client_gets_everything_in_the_end() {
     assert_eq!(next(&mut client), None);
 }
 
-/// An answer to what was superseded, or to nothing, changes nothing.
 #[test]
-fn stale_answers_are_ignored() {
+fn acks_of_superseded_or_unknown_responses_are_ignored() {
     let mut client = client(&world([(Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
     while next(&mut client).is_some() {}
@@ -184,9 +183,9 @@ fn stale_answers_are_ignored() {
     assert_eq!(client.notices, []);
 }
 
-/// One poisoned listener among seven: it is refused alone, by its name; the others are sent again and settle.
+/// The other six listeners are sent again and accepted.
 #[test]
-fn a_named_refusal_quarantines_one() {
+fn a_nack_that_names_a_resource_quarantines_only_that_one() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
     let mut poisonous: World = names.into_iter().map(|name| ((Listener, name), 0)).collect();
     poisonous.insert((Listener, "d"), POISON);
@@ -207,9 +206,9 @@ fn a_named_refusal_quarantines_one() {
     assert_eq!(client.has.len(), 7, "another version is tried");
 }
 
-/// Two poisoned route tables among seven, and nobody says which: they are found by halves, and nobody else is blamed.
+/// Two of seven route tables are poisoned, and only those are quarantined.
 #[test]
-fn a_nameless_refusal_is_tracked_down() {
+fn a_nack_without_names_is_bisected() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
     let mut poisonous: World = names.into_iter().map(|name| ((Routes, name), 0)).collect();
     poisonous.insert((Routes, "b"), POISON);
@@ -224,7 +223,7 @@ fn a_nameless_refusal_is_tracked_down() {
     assert_eq!(client.has.len(), 5);
 }
 
-/// A version that was good serves on when the next is refused, and is what a client gets that asks again.
+/// It is also what a client gets when it subscribes again.
 #[test]
 fn the_last_good_version_stays() {
     let mut client = client(&world([(Secret, "a", 0)]));
@@ -239,9 +238,9 @@ fn the_last_good_version_stays() {
     assert_eq!(client.version(Secret, "a"), Some(good.as_str()));
 }
 
-/// Who refused something and comes back, even without anything, is not sent it again, but what was good.
+/// A client that reconnects, even with no resources, gets the last good version.
 #[test]
-fn a_refusal_is_remembered() {
+fn a_nack_is_remembered_across_streams() {
     let mut client = client(&world([(Cluster, "a", 0), (Cluster, "b", 0)]));
     client.finish(Manner::Named);
     let good = client.has.clone();
@@ -255,7 +254,7 @@ fn a_refusal_is_remembered() {
     assert_eq!(client.has, good);
 }
 
-/// A port that is taken may become free: such a listener is tried again after a while.
+/// The port may become free.
 #[test]
 fn a_listener_that_cannot_bind_is_tried_again() {
     let mut client = client(&world([(Listener, "a", 0)]));
@@ -282,7 +281,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
     assert_eq!(next(&mut client), brings(Listener, &["a"]));
 }
 
-/// An Envoy subscribes to a name of endpoints once: they are sent again for each other cluster that needs them.
+/// Envoy subscribes to an endpoints name only once, so they are sent again for each cluster that needs them.
 #[test]
 fn endpoints_follow_each_cluster_that_names_them() {
     let mut client = client(&world([(Cluster, "a", 0), (Endpoints, "a", 0)]));
@@ -293,9 +292,9 @@ fn endpoints_follow_each_cluster_that_names_them() {
     assert_eq!(next(&mut client), brings(Endpoints, &["a"]));
 }
 
-/// A listener that goes and one that comes are one response: it may be the same address.
+/// They may have the same address.
 #[test]
-fn listeners_come_and_go_at_one_go() {
+fn added_and_removed_listeners_share_one_response() {
     let mut client = client(&world([(Listener, "a", 0)]));
     client.finish(Manner::Named);
     publish(&mut client, &world([(Listener, "b", 0)]));

@@ -1,4 +1,4 @@
-//! Whatever is published and however a client behaves, in the end it has exactly what was published last.
+//! However a client behaves, it ends up with exactly the last published snapshot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ fn engines() -> impl Strategy<Value = Engine> {
     prop::sample::select(vec![Engine::Envoy, Engine::Native])
 }
 
-/// A run: what happens, what is published last, and how the client answers then.
+/// The actions, the last snapshot, and how the client replies to it.
 type Run = (Vec<Action>, World, Manner);
 
 fn runs(engine: Engine) -> impl Strategy<Value = Run> {
@@ -81,7 +81,7 @@ fn act(client: &mut Client, action: Action, world: &mut World) {
 }
 
 #[test]
-fn what_is_asked_for_again_arrives_though_its_response_is_refused_for_another() {
+fn a_resubscribed_resource_arrives_although_its_response_is_nacked_for_another() {
     let kind = ResourceType::Secret;
     let (mut client, mut world) = (Client::of(Engine::Envoy, poisoned(&NAMES)), World::new());
     for action in [
@@ -101,7 +101,7 @@ fn what_is_asked_for_again_arrives_though_its_response_is_refused_for_another() 
 }
 
 #[test]
-fn a_client_that_acknowledges_nothing_gets_all_endpoints_but_those_it_refuses() {
+fn a_client_that_never_acks_gets_all_endpoints_except_those_it_rejects() {
     let kind = ResourceType::NativeEndpoints;
     let mut client = Client::of(Engine::Native, poisoned(&NAMES));
     let world = NAMES.map(|name| ((kind, name), if name == "e" { POISON } else { 0 }));
@@ -113,7 +113,7 @@ fn a_client_that_acknowledges_nothing_gets_all_endpoints_but_those_it_refuses() 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
-    /// Of what is refused, the client has a version that it accepted, or nothing.
+    /// For a rejected resource, the client has an accepted version or none.
     #[test]
     fn the_client_ends_with_the_last_snapshot(
         (engine, (actions, last, manner)) in engines().prop_flat_map(|engine| (Just(engine), runs(engine))),
