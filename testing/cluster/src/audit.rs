@@ -1,27 +1,27 @@
-//! What the controller has asked of the API server, from the audit log.
+//! The controller's requests to the API server, read from the audit log.
 
 use serde_json::Value;
 
-/// The user that the controller is.
+/// The controller's user name.
 const USER: &str = "system:serviceaccount:portcullis:portcullis";
 
-/// A request of the controller.
+/// A request by the controller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Asked {
-    /// What it asked to do, such as `watch`.
+pub struct AuditEvent {
+    /// The verb, such as `watch`.
     pub verb: String,
-    /// The API group; empty for the core's.
+    /// The API group; empty for the core group.
     pub group: String,
     /// The plural, with the subresource, if there is one.
     pub resource: String,
-    /// The object; empty for a collection.
+    /// The object's name; empty for a collection.
     pub name: String,
-    /// The status that it was answered.
+    /// The response status.
     pub code: u64,
 }
 
-impl Asked {
-    /// What a line of the log tells; nothing if it is about another user, or not whole yet.
+impl AuditEvent {
+    /// Parses a line of the log. `None` if it is about another user or is incomplete.
     #[must_use]
     pub fn read(line: &str) -> Option<Self> {
         let event: Value = serde_json::from_str(line).ok()?;

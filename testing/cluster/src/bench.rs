@@ -1,9 +1,9 @@
-//! What is measured in a cluster: Portcullis as its controller, a Gateway, and as many routes as wanted, each with
-//! a Service and endpoints of its own.
+//! Benchmarks in a cluster with Portcullis as the controller, one Gateway, and any number of routes, each with its
+//! own Service and endpoints.
 //!
-//! [`propagation`] is the time from the API server's acknowledgement to the first right answer, [`settling`] the
-//! time to the statuses of many changed routes, [`secrets`] the memory that other people's Secrets cost, [`load`] what
-//! clients notice of changes of every sort.
+//! [`propagation`] measures the time from the API server's acknowledgement to the first correct response,
+//! [`settling`] the time until many changed routes have their status, [`secrets`] the memory used for unrelated
+//! Secrets, and [`load`] the effect of all kinds of changes on clients.
 
 mod backend;
 mod fleet;
@@ -30,37 +30,37 @@ use serde_json::Value;
 use crate::{Cluster, Error, Options, conformance::Engine, controller};
 use objects::Kind;
 
-/// The controller's name among the cluster's programs.
+/// The controller's process name in the cluster.
 const CONTROLLER: &str = "portcullis";
 
-/// How many requests of ours to the API server are under way at once.
-const AT_ONCE: usize = 16;
+/// The number of concurrent requests to the API server.
+const CONCURRENCY: usize = 16;
 
-/// How long the cluster may take until all is served that was made; seconds on an idle machine.
+/// The timeout until all created objects are served. It takes seconds on an idle machine.
 const READY: Duration = Duration::from_secs(180);
 
-/// A cluster with a controller and what it serves.
+/// A cluster with a controller, a Gateway and routes.
 #[derive(Debug)]
 pub struct Stage {
     cluster: Cluster,
-    /// The controller's.
+    /// The controller's binary.
     program: PathBuf,
-    /// The controller's too.
+    /// The controller's kubeconfig.
     kubeconfig: PathBuf,
-    /// What serves.
+    /// The data plane.
     engine: Engine,
-    /// Where the Gateway is.
+    /// The Gateway's address.
     address: SocketAddrV4,
-    /// Two backends, which answer with their position.
+    /// Two backends, each of which responds with its index.
     backends: [SocketAddrV4; 2],
 }
 
 impl Stage {
-    /// Starts it all, with so many routes; waits until the Gateway is programmed. `program` is the controller's, or
-    /// the `dist` build.
+    /// Starts the cluster with `routes` routes and waits until the Gateway is programmed. `program` is the
+    /// controller's binary; the default is the `dist` build.
     ///
     /// # Errors
-    /// When the cluster does not start or what is made is not served.
+    /// If the cluster does not start or the routes are not served.
     pub async fn set(
         name: &str,
         program: Option<PathBuf>,
@@ -90,16 +90,16 @@ impl Stage {
         Ok(stage)
     }
 
-    /// The controller's process.
+    /// The controller's process ID.
     ///
     /// # Errors
-    /// When it does not run.
+    /// If it is not running.
     pub fn controller(&self) -> Result<u32, Error> {
         let absent = || Error::Measurement("the controller does not run".to_owned());
         self.cluster.process(CONTROLLER).map(i32::unsigned_abs).ok_or_else(absent)
     }
 
-    /// Starts the controller, or another in the place of one that was killed.
+    /// Starts the controller, or a replacement for one that was killed.
     fn start_controller(&mut self) -> Result<(), Error> {
         let (program, kubeconfig) = (&self.program, &self.kubeconfig);
         match self.engine.fleets() {
@@ -124,7 +124,7 @@ impl Stage {
         Ok(Api::default_namespaced_with(self.cluster.client().await?, &kind.resource()))
     }
 
-    /// Makes objects; one that is there already stays as it is.
+    /// Creates objects, skipping those that already exist.
     async fn create(&self, kind: Kind, objects: impl IntoIterator<Item = Value>) -> Result<(), Error> {
         let (api, how) = (self.api(kind).await?, PostParams::default());
         stream::iter(objects)
@@ -134,7 +134,7 @@ impl Stage {
                     created => created.map(drop).map_err(Error::from),
                 }
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .try_collect()
             .await
     }

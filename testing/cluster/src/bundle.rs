@@ -1,4 +1,4 @@
-//! A release of the Gateway API: its CRDs.
+//! The CRDs of a Gateway API release.
 
 use std::{fs, path::PathBuf};
 
@@ -6,24 +6,24 @@ use portcullis_golang::GATEWAY_API;
 
 use crate::Error;
 
-/// A release's CRDs, as far as they are to be installed.
+/// Selects the CRDs to install.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bundle {
     /// The release, such as `v1.7.0`.
     pub version: String,
     /// The channel.
     pub channel: Channel,
-    /// Whether the admission policy comes along that refuses experimental CRDs over standard ones,
-    /// and older over newer; releases have it since v1.5.
+    /// Whether to install the safe-upgrades admission policy (since v1.5), which rejects experimental CRDs over
+    /// standard ones and older over newer.
     pub safe_upgrades: bool,
 }
 
 /// A release channel of the Gateway API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Channel {
-    /// What is stable.
+    /// Stable kinds and fields.
     Standard,
-    /// That, and more kinds and fields.
+    /// The standard channel plus experimental kinds and fields.
     #[default]
     Experimental,
 }

@@ -1,4 +1,4 @@
-//! Keys and certificates of a cluster, made afresh for each.
+//! The keys and certificates generated for each cluster.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 
 use crate::{Error, network::Network};
 
-/// The first address of the Services' range, which is the API server's Service.
+/// The first address of the service CIDR, which belongs to the `kubernetes` Service.
 const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
 
 /// Writes `ca.crt`, `apiserver.crt`, `apiserver.key`, `service-accounts.key` and `service-accounts.pub`

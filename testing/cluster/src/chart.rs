@@ -6,10 +6,10 @@ use portcullis_golang::{Output, Program};
 
 use crate::{Error, node_program, programs};
 
-/// What a release of this name in this namespace is made of, with values over the chart's own.
+/// Renders the chart for a release name and namespace. `values` overrides the chart's defaults.
 ///
 /// # Errors
-/// When Helm refuses the chart or the values, or its linter has a word about them.
+/// If Helm rejects the chart or the values, or its linter reports a problem.
 pub fn render(release: &str, namespace: &str, values: &str) -> Result<String, Error> {
     let helm = Program {
         sources: node_program::root().join("testing/helm"),

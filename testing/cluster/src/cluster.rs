@@ -1,6 +1,7 @@
 //! A running cluster.
 
-mod disturbance;
+mod faults;
+mod reset;
 pub(crate) mod start;
 
 use std::{
@@ -14,6 +15,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
 };
 
+pub use self::reset::Baseline;
 use crate::{
     Bundle, Error, control_plane,
     network::Network,
@@ -21,12 +23,12 @@ use crate::{
     programs, state,
 };
 
-/// What cluster to start.
+/// Options for starting a cluster.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Its name, a folder's name.
+    /// The cluster's name, also used for its directory.
     pub name: String,
-    /// The CRDs that it begins with; none for a cluster without the Gateway API.
+    /// The CRDs to install; `None` for a cluster without the Gateway API.
     pub bundle: Option<Bundle>,
 }
 
@@ -37,23 +39,23 @@ impl Default for Options {
     }
 }
 
-/// A running cluster. It ends with this value, unless it is left running.
+/// A running cluster. It is removed when dropped, unless [`Self::leave_running`] was called.
 #[derive(Debug)]
 pub struct Cluster {
     name: String,
     folder: PathBuf,
     network: Network,
-    /// The program of the control plane.
+    /// The control plane binary.
     program: PathBuf,
     components: Vec<Component>,
-    ends_with_us: bool,
+    remove_on_drop: bool,
 }
 
 impl Cluster {
-    /// A cluster that was left running.
+    /// Attaches to a cluster that was left running.
     ///
     /// # Errors
-    /// When there is none of this name, or its programs cannot be found.
+    /// If there is none with this name, or its binaries cannot be found.
     pub fn attach(name: &str) -> Result<Self, Error> {
         let record = state::read(name).ok_or_else(|| Error::Absent(name.to_owned()))?;
         let folder = state::folder(name);
@@ -64,27 +66,27 @@ impl Cluster {
             network,
             program: control_plane::program()?,
             components: record.processes.into_iter().map(found).collect(),
-            ends_with_us: false,
+            remove_on_drop: false,
             folder,
         })
     }
 
-    /// Leaves the cluster running when this value, and this process, end.
+    /// Keeps the cluster running after this process exits.
     ///
     /// # Errors
-    /// When that cannot be recorded.
+    /// If the cluster's record cannot be written.
     pub fn leave_running(mut self) -> Result<(), Error> {
-        self.ends_with_us = false;
+        self.remove_on_drop = false;
         self.record(None)
     }
 
-    /// The kubeconfig of an administrator; it works on this machine, and in the cluster's network.
+    /// The admin kubeconfig. It works on the host and in the cluster's network namespace.
     #[must_use]
     pub fn kubeconfig(&self) -> PathBuf {
         self.folder.join("kubeconfig")
     }
 
-    /// A client with an administrator's rights.
+    /// An admin client.
     ///
     /// # Errors
     /// When the kubeconfig cannot be used.
@@ -96,7 +98,7 @@ impl Cluster {
         Ok(Client::try_from(config)?)
     }
 
-    /// A command of kubectl's, with an administrator's rights.
+    /// A kubectl command with the admin kubeconfig.
     #[must_use]
     pub fn kubectl(&self) -> Command {
         let mut command = Command::new(&self.program);
@@ -107,17 +109,17 @@ impl Cluster {
     /// Applies manifests, YAML or JSON, as `kubectl apply --server-side` does.
     ///
     /// # Errors
-    /// When the API server refuses one.
+    /// If the API server rejects a manifest.
     pub fn apply(&self, manifests: &str) -> Result<(), Error> {
         let mut command = self.kubectl();
         programs::feed(command.args(["apply", "--server-side", "--force-conflicts", "-f", "-"]), manifests)
             .map(drop)
     }
 
-    /// Installs a release's CRDs over those that are there, and waits until they are served.
+    /// Installs or replaces a release's CRDs, and waits until they are established.
     ///
     /// # Errors
-    /// When the API server refuses one.
+    /// If the API server rejects a CRD.
     pub fn install(&self, bundle: &Bundle) -> Result<(), Error> {
         let mut command = self.kubectl();
         command.args(["apply", "--server-side", "--force-conflicts"]);
@@ -128,10 +130,10 @@ impl Cluster {
         self.wait(&["crd", "--all"], "condition=Established")
     }
 
-    /// Waits for what `kubectl wait --for` waits for, a minute at most.
+    /// Runs `kubectl wait --for` with a timeout of one minute.
     ///
     /// # Errors
-    /// When it does not come.
+    /// If it times out.
     pub fn wait(&self, objects: &[&str], awaited: &str) -> Result<(), Error> {
         let mut command = self.kubectl();
         command.args(["wait", "--timeout=60s", &format!("--for={awaited}")]).args(objects);
@@ -152,8 +154,8 @@ impl Cluster {
         command
     }
 
-    /// Starts a program that is to run as long as the cluster, or until it is [killed](Self::kill); its output
-    /// becomes a [log](Self::log). One of the same name must not run.
+    /// Starts a process that runs until the cluster is removed or it is [killed](Self::kill). Its output goes to a
+    /// [log](Self::log). No process with this name may be running.
     ///
     /// # Errors
     /// When it cannot be started.
@@ -161,22 +163,22 @@ impl Cluster {
         let component = Component::start(name, command, log_file(&self.folder, name))?;
         self.components.retain(|other| other.name != name);
         self.components.push(component);
-        self.record(self.ends_with_us.then(ProcessId::own))
+        self.record(self.remove_on_drop.then(ProcessId::own))
     }
 
-    /// Kills a program that runs in the cluster, a component or one of [`Self::run`]'s, as a crash would.
+    /// Kills a control plane component or a process started by [`Self::run`], to simulate a crash.
     pub fn kill(&mut self, name: &str) {
         self.components.iter_mut().filter(|component| component.name == name).for_each(Component::kill);
     }
 
-    /// The number of the process that runs as the program of this name; one of [`Self::run`]'s in the cluster's
-    /// network is that program itself.
+    /// The ID of the named process. For a command in the cluster's network namespace, this is the program itself,
+    /// not a wrapper.
     #[must_use]
     pub fn process(&self, name: &str) -> Option<i32> {
         self.components.iter().find(|component| component.name == name).map(|component| component.id.number())
     }
 
-    /// What of the memory of the program of this name is resident, in bytes; none if it does not run.
+    /// The resident memory of the named process, in bytes; `None` if it is not running.
     #[must_use]
     pub fn resident_memory(&self, name: &str) -> Option<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process(name)?)).ok()?;
@@ -185,21 +187,20 @@ impl Cluster {
         Some(kibibytes * 1024)
     }
 
-    /// Ends a program that runs in the cluster as its supervisor would, with SIGTERM, and waits until it is gone;
-    /// says whether it ran.
+    /// Sends SIGTERM to the named process and waits until it exits. Returns whether it was running.
     pub fn terminate(&mut self, name: &str) -> bool {
         let component = self.components.iter_mut().find(|component| component.name == name);
         component.is_some_and(Component::terminate)
     }
 
-    /// A folder of the cluster's, which goes with it.
+    /// The cluster's directory, which is removed with it.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// What a program in the cluster has printed: `etcd`, `kube-apiserver`, `kube-controller-manager`, `node`, or
-    /// one of [`Self::run`]'s; under `audit`, as JSON lines, what ServiceAccounts have asked of the API server.
+    /// The log file of `etcd`, `kube-apiserver`, `kube-controller-manager`, `node`, or a process started by
+    /// [`Self::run`]. The name `audit` gives the audit log of ServiceAccounts' requests, as JSON lines.
     #[must_use]
     pub fn log(&self, name: &str) -> Option<PathBuf> {
         let log = log_file(&self.folder, name);
@@ -215,10 +216,10 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        if !self.ends_with_us {
+        if !self.remove_on_drop {
             return;
         }
-        // What fails here is removed by whoever starts the next cluster.
+        // If this fails, the next cluster to start cleans up.
         if let Err(error) = state::remove(&self.name) {
             eprintln!("cluster {}: {error}", self.name);
         }
@@ -230,7 +231,7 @@ fn log_file(folder: &Path, component: &str) -> PathBuf {
     folder.join("logs").join(format!("{component}.log"))
 }
 
-/// Makes a folder in a cluster's.
+/// Creates a subdirectory of the cluster's directory.
 fn make_folder(folder: &Path, name: &str) -> Result<PathBuf, Error> {
     let made = folder.join(name);
     fs::create_dir_all(&made).map_err(Error::file(&made))?;

@@ -1,4 +1,4 @@
-//! The official conformance suite against the controller, in a cluster of its own.
+//! Runs the official conformance suite against the controller in a new cluster.
 
 mod builds;
 mod output;
@@ -16,30 +16,30 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::{
     Cluster, Error, Options,
     controller::{self, CLASS, ENVOY_CLASS},
-    rights::{self, Right},
+    rights::{self, Permission},
 };
 
 pub(crate) use builds::echo_basic;
 
-/// The program that is judged.
+/// The controller's process name in the cluster.
 const CONTROLLER: &str = "portcullis";
 
-/// What is judged.
+/// The conformance profiles to run.
 const PROFILES: &str = "GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP,GATEWAY-UDP";
 
-/// How many tests run at once, of those that may.
+/// The maximum number of parallel tests.
 const PARALLEL: u8 = 8;
 
-/// Documentation addresses (RFC 5737) are nobody's: no Gateway can have this one.
+/// A documentation address (RFC 5737), which no Gateway can be assigned.
 const UNUSABLE_ADDRESS: &str = "198.51.100.1";
 
-/// What serves.
+/// The data plane under test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Engine {
-    /// The controller itself.
+    /// The proxy embedded in the controller.
     #[default]
     Native,
-    /// Proxies of our own in pods.
+    /// Native proxies in pods.
     NativeFleet,
     /// Envoys in pods.
     Envoy,
@@ -53,7 +53,7 @@ impl Engine {
         }
     }
 
-    /// The `controllerName` of its class, and the name of the proxies that its fleets are made of.
+    /// The `controllerName` of its GatewayClass and its `--engine` value; `None` in embedded mode.
     pub(crate) fn fleets(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Native => None,
@@ -62,7 +62,7 @@ impl Engine {
         }
     }
 
-    /// The name of a file of its run, which runs of other engines leave alone.
+    /// Prefixes a file name with the engine, so that runs do not overwrite each other's files.
     fn file(self, name: &str) -> String {
         match self {
             Self::Native => format!("native-{name}"),
@@ -72,32 +72,31 @@ impl Engine {
     }
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Judgement {
     /// Whether every test passed.
     pub passed: bool,
-    /// What the suite printed, test by test.
+    /// The suite's output.
     pub log: PathBuf,
-    /// What the controller printed.
+    /// The controller's log.
     pub controller_log: PathBuf,
-    /// The report; none of a run of one test.
+    /// The conformance report; `None` if only one test was run.
     pub report: Option<PathBuf>,
-    /// Rights of the controller that it did not use, though a run of the whole suite gives occasion to.
-    pub unused: BTreeSet<Right>,
+    /// The controller's RBAC permissions that a full run should have used but did not.
+    pub unused: BTreeSet<Permission>,
 }
 
-/// Starts a cluster, the controller in it, and the suite or one test of it; waits for
-/// the end. The files are in `target/conformance`; beside those of the
-/// [`Judgement`] `<engine>-audit.log`, what the controller asked of the API server.
+/// Starts a cluster and the controller, and runs the suite or one of its tests. The files of the [`Judgement`] are
+/// written to `target/conformance`, with the controller's API requests in `<engine>-audit.log`.
 ///
 /// # Errors
-/// When the suite could not be run. That a test failed is no error.
+/// If the suite could not be run. A failing test is not an error.
 pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error> {
     let folder = builds::folder()?;
     let suite = builds::suite()?;
     let controller = controller::program()?;
-    // An interrupt ends the suite and then, in order, what was started for it; not us before it.
+    // Ignore SIGINT here, so that it stops the suite and the cluster is then removed normally.
     let _interrupts = signal(SignalKind::interrupt()).map_err(Error::file("SIGINT"))?;
     let name = format!("conformance-{}", std::process::id());
     let mut cluster = Cluster::start(Options { name, ..Options::default() }).await?;
@@ -110,7 +109,7 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
             cluster.run(CONTROLLER, &mut command)?;
         }
     }
-    // The suite reads the features that the class claims before it waits for anything.
+    // The suite reads the class's supported features without waiting for them.
     cluster.await_class(CONTROLLER, engine.class()).await?;
     let log = folder.join(engine.file("suite.log"));
     let report = test.is_none().then(|| folder.join(engine.file("report.yaml")));
@@ -135,7 +134,8 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     Ok(Judgement { passed, log, controller_log, report, unused })
 }
 
-/// Installs what fleets of an engine need, whose class refers to `settings`, an EnvoyProxy; nothing where there are none.
+/// Installs the prerequisites of the engine's fleets, with `settings` as the class's EnvoyProxy. Does nothing in
+/// embedded mode.
 pub(crate) fn install_brief_fleets(cluster: &Cluster, engine: Engine, settings: &str) -> Result<(), Error> {
     let Some((name, _)) = engine.fleets() else { return Ok(()) };
     cluster.install_fleets()?;
@@ -144,8 +144,8 @@ pub(crate) fn install_brief_fleets(cluster: &Cluster, engine: Engine, settings: 
     cluster.apply(settings)
 }
 
-/// Fleets of little pods that end soon: the suite waits ten seconds for a namespace to go, and no load balancer has to
-/// notice here.
+/// The EnvoyProxy CRD and a class for small pods that shut down quickly. The suite waits only ten seconds for a
+/// namespace to be deleted, and no external load balancer needs time to drain.
 fn brief_fleets(class: &str, controller: &str) -> Result<String, Error> {
     let definition = Module::envoy_gateway_crd("envoyproxies")?;
     let definition = fs::read_to_string(&definition).map_err(Error::file(&definition))?;
@@ -162,7 +162,7 @@ spec:
     ))
 }
 
-/// What the class refers to.
+/// The EnvoyProxy that the class refers to.
 const BRIEF: &str = "
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
@@ -172,15 +172,15 @@ spec:
   shutdown: {drainTimeout: 1s, minDrainDuration: 0s}
 ";
 
-/// Whether the suite gives no certain occasion to use a right. `tests/controller/verbs.rs` uses every one.
-fn is_beyond_the_suite(right: &Right) -> bool {
-    let Right { verb, group, resource } = right;
+/// Whether the suite may leave a permission unused. `tests/cluster/controller/verbs.rs` uses them all.
+fn is_beyond_the_suite(right: &Permission) -> bool {
+    let Permission { verb, group, resource } = right;
     match &**verb {
-        // API servers without streamed lists, and what is read because a watch may be late.
+        // Only used without streaming lists, or to confirm what a lagging watch reports.
         "list" | "get" => true,
-        // Its kinds are not installed.
+        // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" => true,
-        // What the profiles have no objects of.
+        // The profiles create no objects of these kinds.
         "update" => BEYOND_PROFILES.contains(&&**resource),
         _ => false,
     }
@@ -194,7 +194,7 @@ const BEYOND_PROFILES: [&str; 5] = [
     "udproutes/status",
 ];
 
-/// Copies what goes with the cluster.
+/// Copies a log out of the cluster's directory, which is removed with the cluster.
 fn keep(cluster: &Cluster, log: &str, path: &Path) -> Result<(), Error> {
     let Some(kept) = cluster.log(log) else { return Ok(()) };
     fs::copy(kept, path).map(drop).map_err(Error::file(path))
@@ -202,7 +202,7 @@ fn keep(cluster: &Cluster, log: &str, path: &Path) -> Result<(), Error> {
 
 fn common_flags(cluster: &Cluster, engine: Engine) -> Vec<String> {
     let addresses = cluster.network().gateway_addresses();
-    // Far from where allotting begins.
+    // Far from the addresses that are allocated first.
     let usable = Ipv4Addr::from_bits(addresses.broadcast().to_bits() - 55);
     vec![
         "-test.v".to_owned(),

@@ -1,5 +1,5 @@
-//! The control plane: upstream's etcd, kube-apiserver, kube-controller-manager and kubectl in one program,
-//! and how each is started.
+//! The control plane: upstream etcd, kube-apiserver, kube-controller-manager and kubectl in one binary, and their
+//! arguments.
 
 mod arguments;
 mod program;

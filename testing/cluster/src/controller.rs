@@ -1,4 +1,4 @@
-//! Portcullis as the controller of a cluster: with the rights that `deploy/` gives it, and no others.
+//! Runs Portcullis as a cluster's controller, with only the RBAC permissions in `deploy/`.
 
 use std::{
     env,
@@ -27,18 +27,18 @@ pub const CLASS: &str = "portcullis";
 /// The class of `deploy/envoy/gateway-class.yaml`.
 pub const ENVOY_CLASS: &str = "portcullis-envoy";
 
-/// Where a controller gives proxies what they serve.
+/// The controller's xDS port.
 const XDS_PORT: u16 = 18_000;
 
 /// The namespace and the ServiceAccount of `deploy/controller.yaml`.
 const ACCOUNT: &str = "portcullis";
 
 impl Cluster {
-    /// Installs what a controller that serves itself needs beside its Deployment: namespace, ServiceAccount, rights, class. Returns a
-    /// kubeconfig of the ServiceAccount, good for a day.
+    /// Installs the namespace, ServiceAccount, RBAC and GatewayClass for embedded mode, but not the Deployment.
+    /// Returns a kubeconfig for the ServiceAccount that is valid for a day.
     ///
     /// # Errors
-    /// When the API server refuses something.
+    /// If the API server rejects an object.
     pub fn install_controller(&self) -> Result<PathBuf, Error> {
         self.deploy(&["embedded", "rbac.yaml", "gateway-class.yaml"])?;
         let mut create = self.kubectl();
@@ -50,8 +50,8 @@ impl Cluster {
         Ok(path)
     }
 
-    /// Starts `portcullis controller` in the cluster's network, as the program of this name, with a kubeconfig of
-    /// [`Self::install_controller`]'s and the cluster's Gateway addresses.
+    /// Starts `portcullis controller` as the process `name` in the cluster's network namespace, with the cluster's
+    /// address pool and a kubeconfig from [`Self::install_controller`].
     ///
     /// # Errors
     /// When it cannot be started.
@@ -60,27 +60,28 @@ impl Cluster {
         self.run(name, &mut command)
     }
 
-    /// What [`Self::start_controller`] starts, for who has options to add.
+    /// The command that [`Self::start_controller`] runs, for callers that add options.
     #[must_use]
     pub fn controller_command(&self, name: &str, program: &Path, kubeconfig: &Path) -> Command {
         let mut command = self.network().command(program);
         command.arg("controller").arg("--kubeconfig").arg(kubeconfig);
         command.args(["--address-pool", &self.network().gateway_addresses().to_string()]);
         command.args(["--node", NODE]);
-        // What its pod would be told; leases are held under these names.
+        // Normally set through the downward API. Leader election uses these names.
         command.env("POD_NAMESPACE", ACCOUNT).env("POD_NAME", name);
         command
     }
 
-    /// Installs what fleets need beyond that: rights, and the class of Envoys.
+    /// Installs the additional RBAC for fleets, and the Envoy GatewayClass.
     ///
     /// # Errors
-    /// When the API server refuses something.
+    /// If the API server rejects an object.
     pub fn install_fleets(&self) -> Result<(), Error> {
         self.deploy(&["envoy", "rbac-fleets.yaml"])
     }
 
-    /// Applies parts of `deploy/` but for the Deployment and its Service, which alone carry the label.
+    /// Applies parts of `deploy/`, except the Deployment and its Service, which are the only objects with the
+    /// label.
     fn deploy(&self, parts: &[&str]) -> Result<(), Error> {
         let mut apply = self.kubectl();
         apply.args(["apply", "--server-side", "--selector=!app.kubernetes.io/name"]);
@@ -90,7 +91,7 @@ impl Cluster {
         programs::output(&mut apply).map(drop)
     }
 
-    /// As [`Self::controller_command`], for fleets in pods of the cluster, of proxies of this engine (`envoy`, `native`).
+    /// Like [`Self::controller_command`], in fleet mode with this engine (`envoy` or `native`).
     #[must_use]
     pub fn fleet_controller_command(
         &self,
@@ -111,7 +112,7 @@ impl Cluster {
     /// Waits until a controller that was started under this name has accepted a class.
     ///
     /// # Errors
-    /// When it ends instead, or takes too long.
+    /// If the controller exits or the wait times out.
     pub async fn await_class(&self, name: &str, class: &str) -> Result<(), Error> {
         let kind = GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "GatewayClass");
         let resource = ApiResource::from_gvk_with_plural(&kind, "gatewayclasses");
@@ -120,7 +121,7 @@ impl Cluster {
     }
 }
 
-/// The binary that `PORTCULLIS_PROGRAM` names, or else the `dist` build, which this brings up to date.
+/// The binary that `PORTCULLIS_PROGRAM` names, or else the `dist` build, which is rebuilt if needed.
 ///
 /// # Errors
 /// When it does not build.
@@ -134,7 +135,7 @@ pub fn program() -> Result<PathBuf, Error> {
     Ok(path())
 }
 
-/// Where [`program`] is, or will be.
+/// The path of [`program`], without building it.
 pub(crate) fn path() -> PathBuf {
     let named = env::var_os("PORTCULLIS_PROGRAM").map(PathBuf::from);
     named.unwrap_or_else(|| node_program::target_folder().join("dist/portcullis"))

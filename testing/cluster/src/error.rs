@@ -1,35 +1,35 @@
-//! Why there is no cluster.
+//! The crate's error type.
 
 use std::{io, path::PathBuf};
 
 /// Why a cluster cannot be started, reached or removed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The machine does not let us.
+    /// The required privileges are missing.
     #[error("a test cluster needs Linux, root and network namespaces: {0}")]
     Privilege(String),
-    /// A program of Go's is lacking.
+    /// A Go program is not available.
     #[error(transparent)]
     Golang(#[from] portcullis_golang::Error),
-    /// A cluster of this name runs.
-    #[error("a cluster named {0} runs already")]
+    /// A cluster with this name is already running.
+    #[error("a cluster named {0} is already running")]
     Taken(String),
-    /// No cluster of this name runs.
-    #[error("no cluster named {0} runs; `cargo xtask cluster up` starts one")]
+    /// No cluster with this name is running.
+    #[error("no cluster named {0} is running; `cargo xtask cluster up` starts one")]
     Absent(String),
-    /// As many clusters run as there are address ranges.
-    #[error("{0} clusters run already, and there are addresses for no more")]
+    /// All address ranges are in use.
+    #[error("{0} clusters are already running, which is the maximum")]
     Full(u8),
     /// A program could not be started.
     #[error("cannot start `{program}`: {cause}")]
     Start {
         /// Its name.
         program: String,
-        /// Why.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
-    /// A program said no.
+    /// A command failed.
     #[error("`{command}` failed: {said}")]
     Exit {
         /// The command as it was run.
@@ -37,37 +37,37 @@ pub enum Error {
         /// What it printed on standard error.
         said: String,
     },
-    /// A component ended, or did not get ready in time.
-    #[error("{component} {what}; its last words, from {}:\n{last_words}", log.display())]
+    /// A component exited or did not become ready in time.
+    #[error("{component} {what}; last lines of {}:\n{last_words}", log.display())]
     Unready {
-        /// Which.
+        /// The component's name.
         component: String,
-        /// What it did instead.
+        /// What happened.
         what: String,
-        /// Where its output is.
+        /// Its log file.
         log: PathBuf,
-        /// The end of it.
+        /// The last lines of the log.
         last_words: String,
     },
     /// A file could not be read or written.
     #[error("{}: {cause}", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
-    /// A certificate cannot be made.
+    /// A certificate could not be generated.
     #[error("certificates of the cluster: {0}")]
     Certificate(#[from] rcgen::Error),
-    /// The API server cannot be asked.
+    /// A request to the API server failed.
     #[error("the API server: {0}")]
     Api(#[source] Box<kube::Error>),
-    /// What was to be measured did not happen.
-    #[error("nothing to measure: {0}")]
+    /// A benchmark could not take its measurement.
+    #[error("the measurement failed: {0}")]
     Measurement(String),
-    /// A kubeconfig that kube does not take.
+    /// The kubeconfig is invalid.
     #[error("the kubeconfig: {0}")]
     Kubeconfig(#[source] Box<kube::config::KubeconfigError>),
 }

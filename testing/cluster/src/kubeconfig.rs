@@ -1,4 +1,4 @@
-//! The file that clients find a cluster by.
+//! Writes kubeconfig files.
 
 use std::{fs, net::SocketAddrV4, path::Path};
 
@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 
 use crate::Error;
 
-/// Writes a kubeconfig for a bearer of a token; it names no other file, so that it can be copied.
+/// Writes a kubeconfig with a bearer token. It is self-contained, so that it can be copied.
 pub(crate) fn write(path: &Path, server: SocketAddrV4, authority: &Path, token: &str) -> Result<(), Error> {
     let authority = STANDARD.encode(fs::read(authority).map_err(Error::file(authority))?);
     let text = format!(

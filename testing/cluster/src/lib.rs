@@ -1,15 +1,13 @@
-//! A Kubernetes cluster on one machine, for tests and for first tries: a real control plane, whose
-//! pods a node of ours runs as processes. Needs Linux, root, iproute2 and Go.
+//! A single-machine Kubernetes cluster for tests and experiments: a real control plane, and a kubelet substitute
+//! that runs pods as processes. Needs Linux, root, iproute2 and Go.
 //!
-//! Everything of a cluster lives in a network namespace and a folder of its own ([`network`],
-//! [`state`]), so that clusters run side by side and nothing stays behind, even after a crash: whoever
-//! starts a cluster removes those whose owner is gone.
+//! Each cluster has its own network namespace and directory ([`network`], [`state`]), so several can run at once.
+//! Starting a cluster removes any whose owning process has exited, so a crash leaves nothing behind for long.
 //!
-//! Read in this order: [`cluster`] (starting, reaching and disturbing one), [`control_plane`] (the
-//! upstream programs and their command lines), [`node`] (the node that runs pods as processes), [`bundle`]
-//! (the Gateway API's CRDs), [`network`], [`controller`] (Portcullis in a cluster), [`chart`] (its Helm chart),
-//! [`audit`] and [`rights`] (what it asks there, and may), [`conformance`] (the official suite there), [`mod@bench`] (what is
-//! measured there).
+//! Read in this order: [`cluster`] (starting one, clients and fault injection), [`control_plane`] (the upstream
+//! components and their arguments), [`node`] (runs pods as processes), [`bundle`] (the Gateway API CRDs),
+//! [`network`], [`controller`] (Portcullis in a cluster), [`chart`] (its Helm chart), [`audit`] and [`rights`] (its
+//! API requests and RBAC permissions), [`conformance`] (the official suite), [`mod@bench`] (benchmarks).
 #![forbid(unsafe_code)]
 
 pub mod audit;

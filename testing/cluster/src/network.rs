@@ -1,13 +1,13 @@
-//! A cluster's network: a namespace of its own, that the machine reaches through one link.
+//! A cluster's network namespace, connected to the host by one veth pair.
 //!
-//! | range (cluster number N of 0 to 15) | what |
+//! | range (cluster number N, 0 to 15) | use |
 //! |---|---|
-//! | 10.97.0.(4N)/30 | the link: .1 the machine, .2 the cluster, where the API server listens |
+//! | 10.97.0.(4N)/30 | the veth pair: .1 is the host, .2 the cluster, where the API server listens |
 //! | 10.244.(16N).0/20 | pods, behind the bridge [`BRIDGE`] |
-//! | 10.98.(16N).0/20 | addresses for Gateways: a local route, so that any of them can be bound; the upper half is for load balancers |
-//! | 10.96.0.0/16 | Services' cluster addresses, which lead nowhere: there is no kube-proxy |
+//! | 10.98.(16N).0/20 | Gateway addresses, all bindable (a local route); load balancers use the upper half |
+//! | 10.96.0.0/16 | Service cluster IPs, which are unreachable because there is no kube-proxy |
 //!
-//! There is no way out to other networks.
+//! There is no route to other networks.
 
 use std::{net::Ipv4Addr, process::Command};
 
@@ -18,7 +18,7 @@ use crate::{Error, programs};
 /// The bridge of the pods, in a cluster's namespace.
 pub const BRIDGE: &str = "pods";
 
-/// How many clusters there are addresses for.
+/// The maximum number of clusters.
 const CLUSTERS: u8 = 16;
 
 /// A cluster's network namespace.
@@ -28,24 +28,24 @@ pub struct Network {
 }
 
 impl Network {
-    /// Makes the namespace of the first free number, and its links.
+    /// Creates the namespace with the first free number, and its interfaces.
     ///
     /// # Errors
-    /// When no number is free, or the kernel refuses.
+    /// If no number is free or an `ip` command fails.
     pub(crate) fn create() -> Result<Self, Error> {
         let taken = names()?;
         let free = (0..CLUSTERS).map(Self::numbered).find(|network| !taken.contains(&network.name()));
         let network = free.ok_or(Error::Full(CLUSTERS))?;
         ip(&["netns", "add", &network.name()])?;
         if let Err(error) = network.link() {
-            // The first failure is the one to tell.
+            // Report the original error, not one from cleaning up.
             let _ = network.remove();
             return Err(error);
         }
         Ok(network)
     }
 
-    /// The namespaces of all clusters there are.
+    /// The namespaces of all existing clusters.
     pub(crate) fn all() -> Result<Vec<Self>, Error> {
         let taken = names()?;
         Ok((0..CLUSTERS).map(Self::numbered).filter(|network| taken.contains(&network.name())).collect())
@@ -71,14 +71,13 @@ impl Network {
         self.slice(Ipv4Addr::new(10, 244, 0, 0))
     }
 
-    /// The addresses for Gateways. Any of them can be bound in the namespace, and the machine reaches
-    /// them.
+    /// The Gateway address pool. Any of its addresses can be bound in the namespace and reached from the host.
     #[must_use]
     pub fn gateway_addresses(self) -> Ipv4Net {
         self.slice(Ipv4Addr::new(10, 98, 0, 0))
     }
 
-    /// Those of the addresses for Gateways that load balancers give Services.
+    /// The part of the Gateway address pool that is assigned to LoadBalancer Services.
     #[must_use]
     pub fn balanced_addresses(self) -> Ipv4Net {
         let gateways = self.gateway_addresses();
@@ -92,7 +91,7 @@ impl Network {
         Ipv4Addr::from_bits(self.machine_address().to_bits() + 1)
     }
 
-    /// The machine's address on the link, which a cluster sees requests come from.
+    /// The host's address on the veth pair, which is the source address of its requests.
     #[must_use]
     pub fn machine_address(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 97, 0, 4 * self.number + 1)
@@ -117,9 +116,9 @@ impl Network {
         Ok(names()?.contains(&self.name()))
     }
 
-    /// Removes the link, its routes, and the namespace, which must have no processes any more.
+    /// Removes the veth pair, its routes and the namespace, which must have no processes left.
     pub(crate) fn remove(self) -> Result<(), Error> {
-        // The link goes with the namespace too, but only some time after.
+        // Deleting the namespace also deletes the link, but asynchronously.
         let _ = ip(&["link", "delete", &self.link_name()]);
         ip(&["netns", "delete", &self.name()]).map(drop)
     }
@@ -130,8 +129,8 @@ impl Network {
         let (pods, gateways) = (self.pods(), self.gateway_addresses());
         let bridge = Ipv4Addr::from_bits(pods.network().to_bits() + 1);
         let prefix = pods.prefix_len();
-        // A bridge without an address of its own has that of one of its ports, and another one when pods come and go:
-        // until neighbours notice, what they send to the old one is lost.
+        // Without a fixed MAC address the bridge takes that of one of its ports and changes it as pods come and go.
+        // Packets are then lost until the neighbours' ARP caches are updated.
         let mac = format!("02:00:00:00:00:{:02x}", self.number);
         batch(
             &[],
@@ -188,7 +187,7 @@ fn batch(options: &[&str], commands: &str) -> Result<(), Error> {
 mod tests {
     use super::*;
 
-    /// Clusters side by side share no address.
+    /// Clusters that run at the same time share no addresses.
     #[test]
     fn each_cluster_has_ranges_of_its_own() {
         let last = Network::numbered(15);

@@ -1,14 +1,13 @@
-//! A node that runs pods as processes of this machine, in namespaces of their own, and does towards the
-//! API server what a kubelet does.
+//! A kubelet substitute that runs pods as local processes in their own Linux namespaces.
 //!
-//! What it does not do: it pulls no images (a table says which program stands for which), limits no
-//! resources, resolves no cluster names, and ignores users and security contexts: everything runs as root.
+//! It does not pull images (a table maps them to local programs), enforce resource limits or resolve cluster DNS
+//! names. It ignores users and security contexts: everything runs as root.
 //!
-//! Read in this order: [`registration`] (the Node object), [`pods`] (which pods run here), [`pod`] (the
-//! life of one) with [`sources`] and [`volumes`] (what it takes from the API), [`sandbox`] and
-//! [`network`] (its namespaces), [`container`] (runs and restarts) with [`launch`] (its process) and
-//! [`probes`], [`status`] (what the API is told, computed from [`state`]), [`logs`] and [`server`] (what
-//! `kubectl logs` shows). [`balancer`] stands for what brings traffic from outside.
+//! Read in this order: [`registration`] (the Node object), [`pods`] (scheduling), [`pod`] (a pod's lifecycle) with
+//! [`sources`] and [`volumes`] (its Secrets, ConfigMaps and tokens), [`sandbox`] and [`network`] (its namespaces),
+//! [`container`] (runs and restarts) with [`launch`] (its process) and [`probes`], [`status`] (the pod status,
+//! computed from [`state`]), [`logs`] and [`server`] (`kubectl logs`). [`balancer`] implements LoadBalancer and
+//! NodePort Services.
 
 mod balancer;
 mod container;
@@ -55,16 +54,16 @@ use self::{
 };
 pub use self::{images::ImagesError, options::Options, server::ServerError, tools::ToolError};
 
-/// Why a node cannot work.
+/// Why the node cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The kubeconfig does not say how to reach an API server.
+    /// The kubeconfig is invalid.
     #[error("kubeconfig: {0}")]
     Kubeconfig(#[from] KubeconfigError),
-    /// There is no client for what the kubeconfig says.
+    /// The API client cannot be created.
     #[error("client: {0}")]
     Client(#[from] kube::Error),
-    /// There is no table of images.
+    /// The image table cannot be loaded.
     #[error(transparent)]
     Images(#[from] ImagesError),
     /// The bridge cannot be used.
@@ -73,24 +72,24 @@ pub enum NodeError {
     /// The endpoint for logs cannot be opened.
     #[error(transparent)]
     Server(#[from] ServerError),
-    /// The state folder, or something of the system, cannot be used.
+    /// The state directory or another system resource cannot be used.
     #[error("{what}: {cause}")]
     System {
-        /// What cannot be used.
+        /// The resource.
         what: String,
-        /// Why.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
 }
 
-/// What all pods of the node share.
+/// State shared by all pods of the node.
 pub(crate) struct Node {
     client: Client,
     name: String,
     network: Network,
     images: Images,
-    /// Variables that tell programs where the API server is.
+    /// The environment variables with the API server's address.
     service: BTreeMap<String, String>,
     host_mounts: Vec<Mount>,
     logs: Arc<Logs>,
@@ -98,7 +97,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Where pods have their folders, by uid.
+    /// The parent of the pods' directories, which are named by UID.
     pub(crate) fn pods_folder(&self) -> PathBuf {
         pods_folder(&self.state)
     }
@@ -108,8 +107,8 @@ fn pods_folder(state: &Path) -> PathBuf {
     state.join("pods")
 }
 
-/// Runs the node until it is asked to end (SIGTERM or SIGINT), and with it its pods' processes. The pods
-/// stay on the API server, and run again under the next node of this name.
+/// Runs the node until SIGTERM or SIGINT, which also stops its pods' processes. The Pod objects remain, and the
+/// next node with this name runs them again.
 ///
 /// # Errors
 /// When the node cannot start.
@@ -164,7 +163,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
     clean(&options.state).map_err(system("state folder"))
 }
 
-/// Registers the node as soon as the API server lets it.
+/// Registers the node, retrying until it succeeds.
 async fn register(registration: &Registration, client: &Client) {
     while let Err(error) = registration.register(client).await {
         tracing::warn!(%error, "the node is not registered and will be tried again");
@@ -173,7 +172,7 @@ async fn register(registration: &Registration, client: &Client) {
     tracing::info!(name = registration.name, address = %registration.host, "registered");
 }
 
-/// Removes what pods of a node before this one have left.
+/// Removes the pod directories left by a previous node.
 fn clean(state: &Path) -> io::Result<()> {
     match fs::remove_dir_all(pods_folder(state)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -181,8 +180,8 @@ fn clean(state: &Path) -> io::Result<()> {
     }
 }
 
-/// The variables by which clients in pods find the API server. They name the address that the node
-/// itself uses: nothing routes the address of the `kubernetes` Service.
+/// The environment variables through which in-cluster clients find the API server. They hold the address that the
+/// node uses, because the `kubernetes` Service's cluster IP is not routed.
 fn service(api_server: &http::Uri) -> BTreeMap<String, String> {
     let port = api_server.port_u16().unwrap_or(443);
     BTreeMap::from([

@@ -1,4 +1,4 @@
-//! The node, as a program.
+//! Locates or builds the node binary.
 
 use std::{
     env,
@@ -10,7 +10,7 @@ use crate::{Error, programs};
 
 const NAME: &str = "portcullis-test-node";
 
-/// The node binary that `PORTCULLIS_TEST_NODE` names, or else a debug build, which this brings up to date.
+/// The node binary that `PORTCULLIS_TEST_NODE` names, or else a debug build, which is rebuilt if needed.
 pub(crate) fn build() -> Result<PathBuf, Error> {
     if let Some(prebuilt) = env::var_os("PORTCULLIS_TEST_NODE") {
         return Ok(prebuilt.into());
@@ -23,7 +23,7 @@ pub(crate) fn build() -> Result<PathBuf, Error> {
     Ok(target_folder().join("debug").join(NAME))
 }
 
-/// Where cargo puts programs.
+/// Cargo's target directory.
 pub(crate) fn target_folder() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }

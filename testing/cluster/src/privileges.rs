@@ -1,14 +1,14 @@
-//! What the machine must let us do.
+//! Checks the privileges that a cluster needs.
 
 use std::{env, process::Command};
 
 use crate::Error;
 
-/// Whether clusters can be started here: as root, with network namespaces and Go. Where not, a test skips,
-/// saying so, and CI fails.
+/// Whether clusters can be started here, which needs root, network namespaces and Go. If not, prints a notice so
+/// that the test can be skipped.
 ///
 /// # Panics
-/// In CI, where they cannot.
+/// In CI, if they cannot.
 #[must_use]
 pub fn is_possible() -> bool {
     let lacking = match require() {
@@ -20,7 +20,7 @@ pub fn is_possible() -> bool {
     false
 }
 
-/// That we are root and the kernel has network namespaces.
+/// Checks that this process is root and the kernel has network namespaces.
 pub(crate) fn require() -> Result<(), Error> {
     if !rustix::process::geteuid().is_root() {
         return Err(Error::Privilege("run it as root".to_owned()));

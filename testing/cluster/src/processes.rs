@@ -1,4 +1,4 @@
-//! The long-running programs of a cluster.
+//! The long-running processes of a cluster.
 
 use std::{
     fs::{self, OpenOptions},
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, programs};
 
-/// A process, told from a later one of the same number by its start.
+/// Identifies a process by PID and start time, which is safe against PID reuse.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
     pid: i32,
@@ -26,7 +26,7 @@ impl ProcessId {
         Self::of(getpid().as_raw_nonzero().get())
     }
 
-    /// The process of this number; one that is gone is never alive.
+    /// The process with this PID. If there is none, the result is never alive.
     fn of(pid: i32) -> Self {
         Self { pid, started: running_since(pid).unwrap_or_default() }
     }
@@ -39,14 +39,14 @@ impl ProcessId {
         running_since(self.pid) == Some(self.started)
     }
 
-    /// Ends the process, at once.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&self) {
         self.send(Signal::KILL);
     }
 
     fn send(&self, signal: Signal) {
         if let (true, Some(pid)) = (self.is_alive(), Pid::from_raw(self.pid)) {
-            // One that has just ended is what we want.
+            // It may have exited just now, which is fine.
             let _ = kill_process(pid, signal);
         }
     }
@@ -58,12 +58,13 @@ pub(crate) struct Component {
     pub(crate) name: String,
     pub(crate) id: ProcessId,
     pub(crate) log: PathBuf,
-    /// None in a process that did not start it.
+    /// `None` if another process started it.
     child: Option<Child>,
 }
 
 impl Component {
-    /// Starts a program, out of reach of the terminal's signals. Its output is added to the log.
+    /// Starts a program in its own process group, so that terminal signals do not reach it. Its output is appended
+    /// to the log.
     pub(crate) fn start(name: &str, command: &mut Command, log: PathBuf) -> Result<Self, Error> {
         let file = OpenOptions::new().create(true).append(true).open(&log).map_err(Error::file(&log))?;
         let errors = file.try_clone().map_err(Error::file(&log))?;
@@ -78,13 +79,13 @@ impl Component {
         Self { name, id, log, child: None }
     }
 
-    /// Ends the program, at once, and waits until it is gone.
+    /// Sends SIGKILL and waits until the process exits.
     pub(crate) fn kill(&mut self) {
         self.id.kill();
         self.reap();
     }
 
-    /// Asks the program to end, and waits until it is gone; says whether it ran.
+    /// Sends SIGTERM and waits until the process exits. Returns whether it was running.
     pub(crate) fn terminate(&mut self) -> bool {
         let ran = self.id.is_alive();
         self.id.send(Signal::TERM);
@@ -92,10 +93,10 @@ impl Component {
         ran
     }
 
-    /// Waits for a program that has been ended.
+    /// Waits until the process exits.
     pub(crate) fn reap(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It was ours and is not waited for elsewhere.
+            // It is our child, and nothing else waits for it.
             let _ = child.wait();
         }
         while self.id.is_alive() {
@@ -103,11 +104,11 @@ impl Component {
         }
     }
 
-    /// That it is not as it should be, with the end of what it said.
+    /// An error for this component that includes the end of its log.
     pub(crate) fn unready(&self, what: impl Into<String>) -> Error {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
-        let last = lines.get(lines.len().saturating_sub(LAST_WORDS)..).unwrap_or_default();
+        let last = lines.get(lines.len().saturating_sub(LOG_TAIL_LINES)..).unwrap_or_default();
         Error::Unready {
             component: self.name.clone(),
             what: what.into(),
@@ -118,9 +119,9 @@ impl Component {
 }
 
 /// How many lines of a log are shown.
-const LAST_WORDS: usize = 12;
+const LOG_TAIL_LINES: usize = 12;
 
-/// When a process was started, if it runs. A zombie does not.
+/// The start time of a running process. `None` for a zombie.
 fn running_since(pid: i32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The program's name, field 2, may hold spaces and ends at the last parenthesis.
@@ -133,9 +134,9 @@ fn running_since(pid: i32) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// A number that another process has taken over is not the process that was recorded.
+    /// A reused PID does not identify the recorded process.
     #[test]
-    fn a_process_is_more_than_its_number() {
+    fn a_reused_pid_is_a_different_process() {
         let own = ProcessId::own();
         assert!(own.is_alive());
         let earlier = ProcessId { started: own.started - 1, ..own };

@@ -1,4 +1,4 @@
-//! Programs that are run to their end.
+//! Runs commands to completion.
 
 use std::{
     io::Write,
@@ -18,14 +18,14 @@ pub(crate) fn feed(command: &mut Command, input: &str) -> Result<String, Error> 
     let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let mut child = started.map_err(|cause| start_failure(command, cause))?;
     if let Some(mut stdin) = child.stdin.take() {
-        // A program that ends before it has read everything says why on standard error.
+        // A program that exits before reading everything reports why on stderr.
         let _ = stdin.write_all(input.as_bytes());
     }
     let output = child.wait_with_output().map_err(|cause| start_failure(command, cause))?;
     finish(command, &output)
 }
 
-/// The command as a person would write it.
+/// The command line, for error messages.
 pub(crate) fn describe(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")

@@ -1,4 +1,4 @@
-//! What is known about clusters outside the process that started them: a folder for each.
+//! The on-disk state of clusters, one directory each, through which other processes find them.
 
 use std::{
     collections::BTreeMap,
@@ -12,22 +12,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, network::Network, processes::ProcessId};
 
-/// How long killed processes may take to be gone.
+/// The timeout for killed processes to exit.
 const GONE: Duration = Duration::from_secs(10);
 
-/// A cluster's record: what has to be removed, and who would do it.
+/// A cluster's record: its resources and its owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The cluster's number.
     pub(crate) number: u8,
-    /// The process that removes the cluster when it ends; none for one that is left running.
+    /// The process responsible for removing the cluster; `None` if it was left running.
     pub(crate) owner: Option<ProcessId>,
     /// The control plane and the node, by name.
     pub(crate) processes: BTreeMap<String, ProcessId>,
 }
 
 impl Record {
-    /// Whether somebody has use of the cluster.
+    /// Whether the cluster is still in use.
     fn is_alive(&self) -> bool {
         match &self.owner {
             Some(owner) => owner.is_alive(),
@@ -40,7 +40,7 @@ impl Record {
     }
 }
 
-/// The names of the clusters there are, in order.
+/// The names of all clusters, sorted.
 ///
 /// # Errors
 /// When their folder cannot be read.
@@ -61,7 +61,7 @@ pub(crate) fn folder(name: &str) -> PathBuf {
     clusters().join(name)
 }
 
-/// Makes a cluster's folder, network and record, after a [`sweep`].
+/// Creates a cluster's directory, network and record, after a [`sweep`].
 pub(crate) fn claim(name: &str, owner: ProcessId) -> Result<Record, Error> {
     let _lock = lock()?;
     sweep_locked()?;
@@ -76,8 +76,8 @@ pub(crate) fn claim(name: &str, owner: ProcessId) -> Result<Record, Error> {
     Ok(record)
 }
 
-/// Removes what crashes have left: clusters whose owner is gone, those left running of which nothing runs any
-/// more, as after a restart of the machine, and networks that nobody recorded.
+/// Cleans up after crashes. Removes clusters whose owner has exited, detached clusters with no running process (as
+/// after a reboot), and networks without a record.
 ///
 /// # Errors
 /// When something cannot be removed.
@@ -101,12 +101,12 @@ fn sweep_locked() -> Result<(), Error> {
     Ok(())
 }
 
-/// What is recorded of a cluster, if there is one.
+/// A cluster's record, if it exists.
 pub(crate) fn read(name: &str) -> Option<Record> {
     serde_json::from_slice(&fs::read(folder(name).join(RECORD)).ok()?).ok()
 }
 
-/// Records a cluster; another process sees the old record or this one.
+/// Writes a cluster's record atomically.
 pub(crate) fn write(name: &str, record: &Record) -> Result<(), Error> {
     let path = folder(name).join(RECORD);
     let fresh = path.with_extension("new");
@@ -115,8 +115,8 @@ pub(crate) fn write(name: &str, record: &Record) -> Result<(), Error> {
     fs::rename(&fresh, &path).map_err(Error::file(&path))
 }
 
-/// Ends a cluster's processes and removes its network and folder, as far as they are there. Mounts
-/// are the pods' own and go with them.
+/// Kills a cluster's processes and removes its network and directory, if they exist. Mounts are private to the pods
+/// and disappear with them.
 ///
 /// # Errors
 /// When something cannot be removed.
@@ -140,8 +140,7 @@ fn remove_locked(name: &str) -> Result<(), Error> {
     }
 }
 
-/// Kills whatever runs in a network, so that nothing is missed that a component has started. The pods
-/// end with the node.
+/// Kills every process in the network namespace, including the components' children. Pods die with the node.
 fn end_processes(network: Network) -> Result<(), Error> {
     let start = Instant::now();
     loop {
@@ -150,14 +149,14 @@ fn end_processes(network: Network) -> Result<(), Error> {
             return Ok(());
         }
         for pid in left.into_iter().filter_map(Pid::from_raw) {
-            // One that has just ended is what we want.
+            // It may have exited just now, which is fine.
             let _ = kill_process(pid, Signal::KILL);
         }
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// One process at a time makes or removes clusters.
+/// A lock that serialises creating and removing clusters among processes.
 fn lock() -> Result<File, Error> {
     let all = clusters();
     fs::create_dir_all(&all).map_err(Error::file(&all))?;

@@ -1,4 +1,4 @@
-//! A service that telemetry is sent to, by gRPC or HTTP/1.1.
+//! A mock telemetry collector that accepts gRPC or HTTP/1.1.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -10,43 +10,43 @@ use bytes::Bytes;
 use h2::{RecvStream, server::SendResponse};
 use http::{HeaderMap, HeaderValue, Response};
 
-/// What a collector was told.
+/// A request that the collector received.
 #[derive(Clone, Debug)]
-pub struct Told {
-    /// The path that was asked for.
+pub struct CollectedRequest {
+    /// The request path.
     pub path: String,
-    /// The headers, a line each.
+    /// The headers, one per line.
     pub headers: String,
-    /// What came with it, so far.
+    /// The body received so far.
     pub body: Vec<u8>,
 }
 
-impl Told {
-    /// Whether the body has a text in it; texts are in protobuf, MessagePack and JSON as they are.
+impl CollectedRequest {
+    /// Whether the body contains `text`. Protobuf, MessagePack and JSON all store strings verbatim.
     #[must_use]
-    pub fn says(&self, text: &str) -> bool {
+    pub fn contains(&self, text: &str) -> bool {
         self.body.windows(text.len()).any(|window| window == text.as_bytes())
     }
 }
 
-/// A collector.
+/// A mock collector on loopback.
 pub struct Collector {
-    /// Where it listens.
+    /// The address that it listens on.
     pub address: SocketAddr,
-    told: Receiver<Told>,
+    received: Receiver<CollectedRequest>,
 }
 
 impl Collector {
-    /// One that takes any call of gRPC.
+    /// Starts a collector that accepts any gRPC call.
     ///
     /// # Panics
-    /// When loopback has no free port.
+    /// If loopback has no free port.
     #[must_use]
     pub fn grpc() -> Collector {
         Collector::replying(&[])
     }
 
-    /// The same, which answers each with this message.
+    /// Like [`Collector::grpc`], but responds to each call with `message`.
     ///
     /// # Panics
     /// As [`Collector::grpc`].
@@ -54,62 +54,63 @@ impl Collector {
     pub fn replying(message: &[u8]) -> Collector {
         let reply =
             Bytes::from([&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), message].concat());
-        let (listener, collector, tell) = Collector::bound();
+        let (listener, collector, sender) = Collector::bound();
         thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime starts").block_on(async move {
                 listener.set_nonblocking(true).expect("sockets may be so");
                 let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
                 while let Ok((stream, _)) = listener.accept().await {
-                    tokio::spawn(calls(stream, reply.clone(), tell.clone()));
+                    tokio::spawn(calls(stream, reply.clone(), sender.clone()));
                 }
             });
         });
         collector
     }
 
-    /// One that takes any request of HTTP/1.1.
+    /// Starts a collector that accepts any HTTP/1.1 request.
     ///
     /// # Panics
-    /// When loopback has no free port.
+    /// If loopback has no free port.
     #[must_use]
     pub fn http() -> Collector {
-        let (listener, collector, tell) = Collector::bound();
+        let (listener, collector, sender) = Collector::bound();
         thread::spawn(move || {
             while let Ok((stream, _)) = listener.accept() {
-                let tell = tell.clone();
-                thread::spawn(move || requests(stream, &tell));
+                let sender = sender.clone();
+                thread::spawn(move || requests(stream, &sender));
             }
         });
         collector
     }
 
-    fn bound() -> (TcpListener, Collector, Sender<Told>) {
+    fn bound() -> (TcpListener, Collector, Sender<CollectedRequest>) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has free ports");
         let address = listener.local_addr().expect("a bound socket has an address");
-        let (tell, told) = channel();
-        (listener, Collector { address, told }, tell)
+        let (sender, received) = channel();
+        (listener, Collector { address, received }, sender)
     }
 
-    /// Everything that is told until something is that is wanted, which comes last.
+    /// Waits for a request that matches `wanted`. Returns all requests received up to and including it.
     ///
     /// # Panics
-    /// When it is not told.
+    /// If none arrives within 40 seconds.
     #[must_use]
-    pub fn until(&self, wanted: impl Fn(&Told) -> bool) -> Vec<Told> {
+    pub fn until(&self, wanted: impl Fn(&CollectedRequest) -> bool) -> Vec<CollectedRequest> {
         let end = Instant::now() + Duration::from_secs(40);
-        let mut heard = Vec::new();
-        while let Ok(told) = self.told.recv_timeout(end.saturating_duration_since(Instant::now())) {
-            heard.push(told);
-            if heard.last().is_some_and(&wanted) {
-                return heard;
+        let mut received_so_far = Vec::new();
+        while let Ok(received) = self.received.recv_timeout(end.saturating_duration_since(Instant::now())) {
+            received_so_far.push(received);
+            if received_so_far.last().is_some_and(&wanted) {
+                return received_so_far;
             }
         }
-        let heard = heard.iter().map(|told| (&told.path, String::from_utf8_lossy(&told.body)));
-        panic!("it was not told, but {:?}", heard.collect::<Vec<_>>());
+        let received_so_far =
+            received_so_far.iter().map(|received| (&received.path, String::from_utf8_lossy(&received.body)));
+        panic!("no matching request arrived; received {:?}", received_so_far.collect::<Vec<_>>());
     }
 
-    /// The Backend of gateway.envoyproxy.io that it is.
+    /// The manifest of a gateway.envoyproxy.io Backend that points to this collector.
     #[must_use]
     pub fn backend(&self, name: &str) -> String {
         format!(
@@ -120,28 +121,32 @@ impl Collector {
     }
 }
 
-/// Serves a connection of HTTP/2.
-async fn calls(stream: tokio::net::TcpStream, reply: Bytes, tell: Sender<Told>) {
+/// Serves an HTTP/2 connection.
+async fn calls(stream: tokio::net::TcpStream, reply: Bytes, sender: Sender<CollectedRequest>) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
     while let Some(Ok((request, respond))) = connection.accept().await {
         let (head, body) = request.into_parts();
-        let told = Told { path: head.uri.path().to_owned(), headers: lines(&head.headers), body: Vec::new() };
-        tokio::spawn(call(told, body, respond, reply.clone(), tell.clone()));
+        let received = CollectedRequest {
+            path: head.uri.path().to_owned(),
+            headers: lines(&head.headers),
+            body: Vec::new(),
+        };
+        tokio::spawn(call(received, body, respond, reply.clone(), sender.clone()));
     }
 }
 
-/// Tells what comes as it comes: a stream may never end.
+/// Reports the request after each DATA frame, because a stream may never end.
 async fn call(
-    mut told: Told,
+    mut received: CollectedRequest,
     mut body: RecvStream,
     mut respond: SendResponse<Bytes>,
     reply: Bytes,
-    tell: Sender<Told>,
+    sender: Sender<CollectedRequest>,
 ) {
     while let Some(Ok(part)) = body.data().await {
         let _ = body.flow_control().release_capacity(part.len());
-        told.body.extend_from_slice(&part);
-        let _ = tell.send(told.clone()); // nobody may listen any more
+        received.body.extend_from_slice(&part);
+        let _ = sender.send(received.clone()); // the test may have dropped the receiver
     }
     let response = Response::builder().header("content-type", "application/grpc").body(());
     let Ok(mut stream) = respond.send_response(response.expect("it is valid"), false) else { return };
@@ -158,19 +163,19 @@ fn lines(headers: &HeaderMap) -> String {
     headers.iter().map(line).collect()
 }
 
-/// Serves a connection of HTTP/1.1 whose bodies say how long they are.
-fn requests(stream: TcpStream, tell: &Sender<Told>) {
+/// Serves an HTTP/1.1 connection.
+fn requests(stream: TcpStream, sender: &Sender<CollectedRequest>) {
     let Ok(mut writer) = stream.try_clone() else { return };
     let mut reader = BufReader::new(stream);
-    while let Some(told) = request(&mut reader) {
-        let _ = tell.send(told);
+    while let Some(received) = request(&mut reader) {
+        let _ = sender.send(received);
         if writer.write_all(b"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\n{}").is_err() {
             return;
         }
     }
 }
 
-fn request(reader: &mut impl BufRead) -> Option<Told> {
+fn request(reader: &mut impl BufRead) -> Option<CollectedRequest> {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         if reader.read_line(&mut head).ok()? == 0 {
@@ -185,7 +190,7 @@ fn request(reader: &mut impl BufRead) -> Option<Told> {
         None => Vec::new(),
     };
     let (line, headers) = head.split_once("\r\n")?;
-    Some(Told { path: line.split(' ').nth(1)?.to_owned(), headers: headers.to_owned(), body })
+    Some(CollectedRequest { path: line.split(' ').nth(1)?.to_owned(), headers: headers.to_owned(), body })
 }
 
 fn exactly(reader: &mut impl BufRead, length: usize) -> Option<Vec<u8>> {
@@ -194,7 +199,7 @@ fn exactly(reader: &mut impl BufRead, length: usize) -> Option<Vec<u8>> {
     Some(body)
 }
 
-/// A body in chunks, without trailers.
+/// Reads a chunked body without trailers.
 fn chunks(reader: &mut impl BufRead) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     loop {
@@ -202,7 +207,7 @@ fn chunks(reader: &mut impl BufRead) -> Option<Vec<u8>> {
         reader.read_line(&mut line).ok()?;
         let length = usize::from_str_radix(line.trim(), 16).ok()?;
         body.extend(exactly(reader, length)?);
-        exactly(reader, 2)?; // the line's end
+        exactly(reader, 2)?; // CRLF
         if length == 0 {
             return Some(body);
         }

@@ -1,4 +1,4 @@
-//! Files as others change them.
+//! Writing and resolving manifest files.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -10,17 +10,17 @@ use portcullis_model::Model;
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Report, Store};
 
-/// Writes beside the file and renames, as deployment tools do.
+/// Replaces a file atomically by renaming a temporary file, as deployment tools do.
 pub fn replace(path: &Path, text: &str) {
     let beside = path.with_extension("new");
     fs::write(&beside, text).unwrap();
     fs::rename(&beside, path).unwrap();
 }
 
-/// What a file with these resources means, on loopback.
+/// Resolves these manifests to a model, with loopback as the default address.
 ///
 /// # Panics
-/// When an API server would refuse one of them.
+/// If an API server would reject one of them.
 #[must_use]
 pub fn model(resources: &str) -> Arc<Model> {
     let loaded = portcullis_files::read(Path::new("all.yaml"), resources.as_bytes());

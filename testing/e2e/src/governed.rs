@@ -1,4 +1,4 @@
-//! A Gateway that an EnvoyProxy governs, served by either engine.
+//! A Gateway configured by an EnvoyProxy, served by either engine.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,10 +9,11 @@ use tempfile::TempDir;
 
 use crate::{Portcullis, files, http, ports};
 
-/// How an EnvoyProxy names the Backend `collector`.
+/// An EnvoyProxy's reference to the Backend `collector`.
 pub const COLLECTOR: &str = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
 
-/// The Gateway, with `app` behind it: requests for `/x` reach it, those for `/shop.Refused` do not.
+/// The manifests of the Gateway and its backend `app`. Requests for `/x` reach it; those for `/shop.Refused` do
+/// not.
 #[must_use]
 pub fn resources(settings: &str, port: u16) -> String {
     include_str!("governed/resources.yaml")
@@ -20,60 +21,61 @@ pub fn resources(settings: &str, port: u16) -> String {
         .replace("LISTENED_AT", &port.to_string())
 }
 
-/// What an EnvoyProxy says of traces that go to the collector.
+/// EnvoyProxy settings that send traces to the collector.
 #[must_use]
 pub fn tracing(provider: &str, rest: &str) -> String {
     format!("{{telemetry: {{tracing: {{provider: {{{COLLECTOR}, {provider}}}, {rest}}}}}}}")
 }
 
-/// The Gateway while it is served.
-pub struct Governed {
-    /// Who serves it.
+/// The running Gateway.
+pub struct ConfiguredGateway {
+    /// The process that serves it.
     pub running: Portcullis,
-    /// Where it is served.
+    /// The listener's address.
     pub address: SocketAddr,
     files: TempDir,
 }
 
-impl Governed {
-    /// With an EnvoyProxy of these settings, and other objects beside; by an Envoy, or else by our own data plane.
+impl ConfiguredGateway {
+    /// Starts the Gateway with these EnvoyProxy settings and further manifests. It uses Envoy if `envoy` is set,
+    /// and otherwise the native proxy.
     #[must_use]
-    pub fn by(envoy: Option<&Path>, settings: &str, others: &str) -> Governed {
+    pub fn by(envoy: Option<&Path>, settings: &str, others: &str) -> ConfiguredGateway {
         let (files, port) = (tempfile::tempdir().unwrap(), ports::free());
         fs::write(files.path().join("all.yaml"), resources(settings, port) + others).unwrap();
         let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
         let running = Portcullis::run(files.path(), ["--echo", "--workers", "1"].into_iter().chain(envoy));
-        Governed { running, address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), files }
+        ConfiguredGateway { running, address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)), files }
     }
 
-    /// Puts one text in the place of another in its resources.
+    /// Replaces `from` with `to` in the manifests.
     pub fn change(&self, from: &str, to: &str) {
         let file = self.files.path().join("all.yaml");
         files::replace(&file, &fs::read_to_string(&file).unwrap().replace(from, to));
     }
 
-    /// The answer to a request with these lines of headers.
+    /// Sends a GET request with these header lines and returns the response.
     #[must_use]
-    pub fn asked(&self, path: &str, headers: &str) -> http::Answer {
+    pub fn get(&self, path: &str, headers: &str) -> http::Response {
         let mut connection = http::Connection::open(self.address).unwrap();
         connection.send(format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n").as_bytes()).unwrap();
         connection.receive("GET").unwrap()
     }
 
-    /// Ten requests, which make an Envoy tell of them at once.
-    pub fn ask_often(&self, path: &str, headers: &str) {
+    /// Sends ten requests, which makes Envoy flush its telemetry immediately.
+    pub fn get_ten_times(&self, path: &str, headers: &str) {
         for _ in 0..10 {
-            assert_eq!(self.asked(path, headers).status, 200);
+            assert_eq!(self.get(path, headers).status, 200);
         }
     }
 
-    /// What Prometheus is told.
+    /// The Prometheus metrics page.
     #[must_use]
     pub fn metrics(&self) -> String {
         self.running.admin_get("/metrics").unwrap().text()
     }
 
-    /// Metrics once a line of theirs is there: workers tell what they count a little later.
+    /// Waits until the metrics page contains `wanted` and returns it. Workers publish their counters with a delay.
     pub fn metrics_with(&self, wanted: &str) -> String {
         wait_for(wanted, || {
             let metrics = self.metrics();

@@ -1,21 +1,21 @@
-//! The simplest HTTP/1.1 client that can tell whether an answer is whole.
+//! A minimal HTTP/1.1 client that detects truncated responses.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
-    /// Its status.
+pub struct Response {
+    /// The status code.
     pub status: u16,
-    /// Its head, as received, status line included.
+    /// The status line and headers, as received.
     pub head: String,
-    /// Its body, without chunk framing.
+    /// The body, without chunk framing.
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     /// The value of a header, if it is there.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -32,25 +32,25 @@ impl Answer {
     }
 }
 
-/// One GET on a connection of its own.
+/// Sends a GET request on a new connection.
 ///
 /// # Errors
-/// When there is no connection or no whole answer.
-pub fn get(address: SocketAddr, host: &str, path: &str) -> io::Result<Answer> {
+/// If the connection fails or the response is incomplete.
+pub fn get(address: SocketAddr, host: &str, path: &str) -> io::Result<Response> {
     Connection::open(address)?.get(host, path)
 }
 
-/// A kept connection over any stream.
+/// A keep-alive connection over any stream.
 pub struct Connection<S> {
     stream: S,
     buffer: Vec<u8>,
 }
 
 impl Connection<TcpStream> {
-    /// Connects in clear.
+    /// Opens a plaintext connection.
     ///
     /// # Errors
-    /// When nobody listens.
+    /// If the connection fails.
     pub fn open(address: SocketAddr) -> io::Result<Connection<TcpStream>> {
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
@@ -60,34 +60,34 @@ impl Connection<TcpStream> {
 }
 
 impl<S: Read + Write> Connection<S> {
-    /// Speaks over a stream.
+    /// Uses an existing stream.
     pub fn over(stream: S) -> Connection<S> {
         Connection { stream, buffer: Vec::new() }
     }
 
-    /// A GET.
+    /// Sends a GET request and reads the response.
     ///
     /// # Errors
     /// As [`Connection::send`] and [`Connection::receive`].
-    pub fn get(&mut self, host: &str, path: &str) -> io::Result<Answer> {
+    pub fn get(&mut self, host: &str, path: &str) -> io::Result<Response> {
         self.send(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n").as_bytes())?;
         self.receive("GET")
     }
 
-    /// Sends bytes as they are.
+    /// Sends raw bytes.
     ///
     /// # Errors
-    /// When the connection is gone.
+    /// If the connection is closed.
     pub fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.stream.write_all(bytes)?;
         self.stream.flush()
     }
 
-    /// Reads one answer to a request of this method.
+    /// Reads the response to a request with this method.
     ///
     /// # Errors
-    /// When the connection ends, or time runs out, before the answer is whole.
-    pub fn receive(&mut self, method: &str) -> io::Result<Answer> {
+    /// If the connection closes or times out before the response is complete.
+    pub fn receive(&mut self, method: &str) -> io::Result<Response> {
         let end = loop {
             match find(&self.buffer, b"\r\n\r\n") {
                 Some(at) => break at,
@@ -97,19 +97,19 @@ impl<S: Read + Write> Connection<S> {
         let head = String::from_utf8_lossy(&self.buffer[..end]).into_owned();
         self.buffer.drain(..end + 4);
         let status = head.get(9..12).and_then(|code| code.parse().ok()).ok_or_else(|| malformed(&head))?;
-        let mut answer = Answer { status, head, body: Vec::new() };
-        answer.body = self.body(&answer, method)?;
-        Ok(answer)
+        let mut response = Response { status, head, body: Vec::new() };
+        response.body = self.body(&response, method)?;
+        Ok(response)
     }
 
-    fn body(&mut self, answer: &Answer, method: &str) -> io::Result<Vec<u8>> {
-        if method == "HEAD" || answer.status < 200 || matches!(answer.status, 204 | 304) {
+    fn body(&mut self, response: &Response, method: &str) -> io::Result<Vec<u8>> {
+        if method == "HEAD" || response.status < 200 || matches!(response.status, 204 | 304) {
             return Ok(Vec::new());
         }
-        if answer.header("transfer-encoding").is_some() {
+        if response.header("transfer-encoding").is_some() {
             return self.chunks();
         }
-        match answer.header("content-length") {
+        match response.header("content-length") {
             Some(length) => self.take(length.parse().map_err(|_| malformed(length))?),
             None => self.rest(),
         }
@@ -148,10 +148,10 @@ impl<S: Read + Write> Connection<S> {
         Ok(self.buffer.drain(..length).collect())
     }
 
-    /// What comes until the peer closes.
+    /// Reads until the peer closes the connection.
     ///
     /// # Errors
-    /// When the connection breaks instead.
+    /// If the connection is reset or times out.
     pub fn rest(&mut self) -> io::Result<Vec<u8>> {
         let mut rest = std::mem::take(&mut self.buffer);
         self.stream.read_to_end(&mut rest)?;
@@ -161,7 +161,7 @@ impl<S: Read + Write> Connection<S> {
     fn fill(&mut self) -> io::Result<()> {
         let mut part = [0; 16 * 1024];
         match self.stream.read(&mut part)? {
-            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed before the answer was whole")),
+            0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed before the response was complete")),
             length => {
                 self.buffer.extend_from_slice(&part[..length]);
                 Ok(())
@@ -175,5 +175,5 @@ fn find(text: &[u8], part: &[u8]) -> Option<usize> {
 }
 
 fn malformed(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("malformed answer: {what}"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("malformed response: {what}"))
 }

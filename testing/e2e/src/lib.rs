@@ -1,6 +1,7 @@
-//! What tests with sockets share: the program under test, backends, certificates and clients.
+//! Fixtures for end-to-end tests: the `portcullis` process, manifests, an HTTP client and a telemetry collector.
 //!
-//! Everything talks over loopback, takes free ports, and ends with the value that started it.
+//! All traffic stays on loopback and uses free ports. A process is killed when the value that started it is
+//! dropped.
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,
@@ -11,6 +12,7 @@
 )]
 
 pub mod collector;
+mod deprecated;
 pub mod files;
 pub mod governed;
 pub mod http;
@@ -20,7 +22,8 @@ pub mod transcript;
 pub mod translated;
 pub mod verdict;
 
-pub use collector::{Collector, Told};
+pub use collector::{CollectedRequest, Collector};
+pub use deprecated::*;
 pub use portcullis_testkit::{Backend, CertAndKey, TestCa, ports};
 pub use program::Portcullis;
 pub use verdict::Verdict;

@@ -1,6 +1,6 @@
-//! What many tests serve: a Gateway `web`, a route `r` on it and the Service `a` that it leads to.
+//! Manifests that many tests use: a Gateway `web`, its route `r` and the backend Service `a`.
 
-/// A GatewayClass and the Gateway, with listeners as a YAML list has them between its brackets.
+/// A GatewayClass and the Gateway. `listeners` is the content of a YAML flow sequence, without the brackets.
 #[must_use]
 pub fn gateway(listeners: &str) -> String {
     format!(
@@ -26,7 +26,7 @@ pub fn http(port: u16) -> String {
     format!("{}{ROUTE}", gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}")))
 }
 
-/// A Gateway with one listener, its route, and the Service that it leads to.
+/// A Gateway with one listener, its route and the route's Service.
 #[must_use]
 pub fn served(port: u16) -> String {
     format!("{}{SERVICE}", http(port))
@@ -51,7 +51,7 @@ metadata: {name: a}
 spec: {ports: [{port: 80}]}
 ";
 
-/// A Service of a name, and its one endpoint at a port of this machine.
+/// A Service with one endpoint at a loopback port.
 #[must_use]
 pub fn service(name: &str, port: u16) -> String {
     format!(
@@ -71,7 +71,7 @@ endpoints: [{{addresses: ["127.0.0.1"]}}]
     )
 }
 
-/// An HTTPRoute `NAME` of the Gateway: a prefix leads to the Service of the same name, which is here too.
+/// An HTTPRoute `name` that sends a path prefix to the Service of the same name, and that Service.
 #[must_use]
 pub fn prefix(name: &str, path: &str, port: u16) -> String {
     let route = format!(

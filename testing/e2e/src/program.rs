@@ -1,4 +1,4 @@
-//! The program under test.
+//! The `portcullis` process under test.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::{http, ports};
 
-/// The binary that `PORTCULLIS_PROGRAM` names, or else the debug build, which this brings up to date.
+/// The binary that `PORTCULLIS_PROGRAM` names, or else the debug build, which is rebuilt if needed.
 pub fn binary() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(build)
@@ -37,7 +37,7 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().expect("the workspace is there")
 }
 
-/// Runs a command of the program to its end.
+/// Runs `portcullis` with these arguments until it exits.
 pub fn output<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Output {
     Command::new(binary())
         .args(arguments)
@@ -47,7 +47,7 @@ pub fn output<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Output
         .expect("it starts")
 }
 
-/// A running `portcullis run`, ended with this value.
+/// A running `portcullis` process, killed when dropped.
 pub struct Portcullis {
     child: Child,
     /// Its admin address.
@@ -55,12 +55,12 @@ pub struct Portcullis {
 }
 
 impl Portcullis {
-    /// Starts `portcullis run` over a path, on loopback, and returns once `/readyz` says yes.
+    /// Starts `portcullis run` on loopback with the manifests at `path`, and waits until `/readyz` returns 200.
     pub fn run<S: AsRef<OsStr>>(path: &Path, arguments: impl IntoIterator<Item = S>) -> Portcullis {
         Portcullis::run_at(SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free())), path, arguments)
     }
 
-    /// The same on another address than loopback's first.
+    /// Like [`Self::run`], with listeners bound to another loopback address.
     pub fn run_on<S: AsRef<OsStr>>(
         bind: Ipv4Addr,
         path: &Path,
@@ -69,7 +69,7 @@ impl Portcullis {
         Portcullis::start(bind, SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free())), path, arguments)
     }
 
-    /// The same with an admin address of the caller's choice.
+    /// Like [`Self::run`], with a given admin address.
     pub fn run_at<S: AsRef<OsStr>>(
         admin: SocketAddr,
         path: &Path,
@@ -99,11 +99,11 @@ impl Portcullis {
         running
     }
 
-    /// Starts the program as documentation says, its ports and all, and returns once it serves: `run` with an
-    /// admin address of its own, `echo` at the address that the line names.
+    /// Starts a command line from the documentation, with its fixed ports, and waits until it serves. `run` gets a
+    /// free admin address; `echo` listens at the address on the command line.
     ///
     /// # Panics
-    /// When it does not start.
+    /// If it does not start.
     #[must_use]
     pub fn documented(line: &str) -> Portcullis {
         let words: Vec<&str> = line.split_whitespace().collect();
@@ -122,8 +122,7 @@ impl Portcullis {
         running
     }
 
-    /// Starts the program with these arguments, an admin address of its own and a file for its log; it may not be ready
-    /// yet.
+    /// Starts `portcullis` with these arguments, a free admin address and a log file. Does not wait for readiness.
     pub fn begin<S: AsRef<OsStr>>(log: &Path, arguments: impl IntoIterator<Item = S>) -> Portcullis {
         let admin = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()));
         let child = Command::new(binary())
@@ -138,13 +137,13 @@ impl Portcullis {
         Portcullis { child, admin }
     }
 
-    /// Its process.
+    /// The process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Its memory, in bytes: what of it is resident.
+    /// The resident memory, in bytes.
     #[must_use]
     pub fn resident(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("it runs");
@@ -153,26 +152,28 @@ impl Portcullis {
         kib.expect("a number of kB") * 1024
     }
 
-    /// What the admin address answers for a path.
+    /// Sends a GET request to the admin address.
     #[must_use]
-    pub fn admin_get(&self, path: &str) -> Option<http::Answer> {
+    pub fn admin_get(&self, path: &str) -> Option<http::Response> {
         http::get(self.admin, "admin", path).ok()
     }
 
-    /// Asks it to drain, as a service manager does.
+    /// Sends SIGTERM, which starts the drain.
     pub fn terminate(&self) {
         let sent = Command::new("kill").args(["-TERM", &self.pid().to_string()]).status();
         assert!(sent.expect("kill starts").success());
     }
 
-    /// Waits for its end and returns its exit code.
+    /// Waits until it exits and returns the exit code.
     pub fn wait(&mut self) -> Option<i32> {
         self.child.wait().expect("it can be waited for").code()
     }
 
-    /// Returns once `/readyz` says yes.
+    /// Waits until `/readyz` returns 200.
     pub fn wait_until_ready(&mut self) {
-        self.wait_until(|running| running.admin_get("/readyz").is_some_and(|answer| answer.status == 200));
+        self.wait_until(|running| {
+            running.admin_get("/readyz").is_some_and(|response| response.status == 200)
+        });
     }
 
     fn wait_until(&mut self, ready: impl Fn(&Portcullis) -> bool) {

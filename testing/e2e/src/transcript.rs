@@ -1,15 +1,15 @@
-//! Commands and answers as documentation prints them: `$ command`, then what it writes.
+//! Console transcripts in the documentation: `$ command`, followed by its output.
 
 use std::process::Command;
 
 use crate::program;
 
-/// A command and what the documentation says it writes.
+/// A command and its documented output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// For a shell in the repository's root.
+    /// A shell command, run in the repository's root.
     pub command: String,
-    /// Its standard output.
+    /// The expected standard output.
     pub answer: String,
 }
 
@@ -38,7 +38,7 @@ pub fn fenced<'a>(text: &'a str, marker: &str) -> Vec<&'a str> {
 }
 
 impl Step {
-    /// Runs the command; what it really writes.
+    /// Runs the command and returns its standard output.
     #[must_use]
     pub fn run(&self) -> String {
         let output = Command::new("sh")
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_what_follows_its_command() {
+    fn a_step_has_the_output_that_follows_its_command() {
         let text = "intro\n<!-- test: x -->\n```console\n$ one\n  a\nb\n$ two\n```\nrest\n$ three\n";
         let step = |command: &str, answer: &str| Step { command: command.into(), answer: answer.into() };
         assert_eq!(steps(fenced(text, "<!-- test: x -->")), [step("one", "  a\nb\n"), step("two", "")]);

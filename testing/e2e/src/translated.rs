@@ -1,4 +1,4 @@
-//! What `translate` shows, as Envoy is to judge it.
+//! The output of `translate`, prepared for validation by Envoy.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use crate::program;
 
-/// What Envoy would get for files; the keys, which are not shown, are those that the files hold.
+/// The xDS resources for these files. `translate` redacts private keys, so they are filled in from the files.
 ///
 /// # Panics
-/// When nothing is shown.
+/// If `translate` prints no JSON.
 #[must_use]
 pub fn snapshot(what: &str, paths: &[&Path]) -> Snapshot {
     let words = ["translate", "--to", "xds", "-o", "json"].map(AsRef::as_ref);
@@ -34,10 +34,10 @@ pub fn snapshot(what: &str, paths: &[&Path]) -> Snapshot {
     Snapshot { what: what.to_owned(), resources }
 }
 
-/// The runtime keys that the resources count on.
+/// The Envoy runtime keys that the resources depend on.
 ///
 /// # Panics
-/// When they are not shown.
+/// If `translate` prints no bootstrap.
 #[must_use]
 pub fn runtime() -> Value {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
@@ -49,7 +49,7 @@ pub fn runtime() -> Value {
     bootstrap["layered_runtime"]["layers"][0]["static_layer"].clone()
 }
 
-/// Adds the keys of a file, or of all files of a folder, by the names that their certificates have among the resources.
+/// Collects the private keys in a file or directory, indexed by the name of their xDS secret.
 fn gather_keys(path: &Path, keys: &mut BTreeMap<String, String>) {
     if path.is_dir() {
         fs::read_dir(path).unwrap().for_each(|entry| gather_keys(&entry.unwrap().path(), keys));

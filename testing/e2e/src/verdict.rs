@@ -1,35 +1,34 @@
-//! How a request was handled, in one form: as the proxy did it, and as `explain` foretold it.
+//! How a request was handled, in a form that compares the proxy's behaviour with the prediction of `explain`.
 
 use serde_json::Value;
 
-use crate::http::Answer;
+use crate::http::Response;
 
-/// What a proxy answers for a backend outside that is not up, which no reading of files can know.
+/// The outcome for an external backend that is down, which `explain` cannot know from files.
 pub const DOWN: &str = "503 connect_refused";
 
-/// The header that the proxies of these tests explain themselves in.
+/// The debug header in which the proxy reports its routing decision in these tests.
 pub const WHY: &str = "x-why";
 
-/// What both sides can say of a request; `-` stands for what there is not.
+/// The facts about a request that both the proxy and `explain` report. `-` means none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     /// The listener, such as `Gateway/default/web/http`.
     pub listener: String,
     /// The route, such as `HTTPRoute/default/shop`.
     pub route: String,
-    /// The rule's place in the route.
+    /// The rule's index in the route.
     pub rule: String,
-    /// The status with its reason or `Location` where the proxy answers itself; elsewhere who answered, and the host
-    /// and path that it saw.
+    /// For a local reply, the status with its reason or `Location`. Otherwise the backend, and the host and path
+    /// that it received.
     pub outcome: String,
 }
 
 impl Verdict {
-    /// Of an answer whose header [`WHY`] is the proxy's explanation, and whose body, if a backend made it, is the
-    /// request as JSON.
+    /// Reads a response that has the [`WHY`] header. If it came from a backend, its body is the request as JSON.
     #[must_use]
-    pub fn met(answer: &Answer) -> Verdict {
-        let why = answer.header(WHY).unwrap_or_else(|| panic!("not explained: {answer:?}"));
+    pub fn observed(response: &Response) -> Verdict {
+        let why = response.header(WHY).unwrap_or_else(|| panic!("not explained: {response:?}"));
         let part = |name: &str| {
             let mut parts = why.split("; ").filter_map(|part| part.split_once('='));
             parts
@@ -38,49 +37,51 @@ impl Verdict {
                 .expect("every part is there")
         };
         let outcome = match part("reason").as_str() {
-            "ok" => forwarded(answer, &part("endpoint")),
-            "redirect" => format!("{} {}", answer.status, answer.header("location").unwrap_or("-")),
-            reason => format!("{} {reason}", answer.status),
+            "ok" => forwarded(response, &part("endpoint")),
+            "redirect" => format!("{} {}", response.status, response.header("location").unwrap_or("-")),
+            reason => format!("{} {reason}", response.status),
         };
         Verdict { listener: part("listener"), route: part("route"), rule: part("rule"), outcome }
     }
 
-    /// Of what `explain -o json` said. Of several backends it is the one that was met, if that is among them.
+    /// Reads the output of `explain -o json`. Of several possible backends it picks the observed one, if that is
+    /// listed.
     #[must_use]
-    pub fn foretold(said: &Value, met: &Verdict) -> Verdict {
+    pub fn predicted(said: &Value, observed: &Verdict) -> Verdict {
         let listener = match said["listener"].is_object() {
             true => format!("{}/{}", name(&said["listener"]["owner"]), text(&said["listener"]["name"])),
             false => "-".to_owned(),
         };
         let rule = said["rule"]["index"].as_u64().map_or_else(|| "-".to_owned(), |index| index.to_string());
-        Verdict { listener, route: name(&said["route"]), rule, outcome: outcome(said, met) }
+        Verdict { listener, route: name(&said["route"]), rule, outcome: outcome(said, observed) }
     }
 }
 
-/// The Service that a stand-in stands for, or else the endpoint, with what it saw.
-fn forwarded(answer: &Answer, endpoint: &str) -> String {
-    let seen: Value = serde_json::from_slice(&answer.body).expect("a backend answers with JSON");
+/// The Service that the echo backend simulates, or else the endpoint, with the host and path that it received.
+fn forwarded(response: &Response, endpoint: &str) -> String {
+    let seen: Value = serde_json::from_slice(&response.body).expect("a backend answers with JSON");
     let who = seen["service"].as_str().unwrap_or(endpoint);
     format!("{who} {} {}", text(&seen["host"]), text(&seen["path"]))
 }
 
-fn outcome(said: &Value, met: &Verdict) -> String {
+fn outcome(said: &Value, observed: &Verdict) -> String {
     let status = &said["status"];
     match text(&said["outcome"]) {
         "redirect" => format!("{status} {}", text(&said["location"])),
-        "forward" if met.outcome == DOWN => DOWN.to_owned(),
+        "forward" if observed.outcome == DOWN => DOWN.to_owned(),
         "forward" => {
             let mut all: Vec<String> = items(&said["backends"]).iter().flat_map(backend).collect();
             if let Some(reason) = said["reason"].as_str() {
                 all.push(format!("{status} {reason}"));
             }
-            all.iter().find(|one| **one == met.outcome).cloned().unwrap_or_else(|| all.join(" or "))
+            all.iter().find(|one| **one == observed.outcome).cloned().unwrap_or_else(|| all.join(" or "))
         }
         _ => format!("{status} {}", text(&said["reason"])),
     }
 }
 
-/// A backend by its Service and by each of its endpoints, with the host and path that it would see.
+/// The possible outcomes for a backend: its Service and each endpoint, with the host and path that it would
+/// receive.
 fn backend(backend: &Value) -> Vec<String> {
     let object = &backend["object"];
     let service = format!("{}/{}", text(&object["namespace"]), text(&object["name"]));

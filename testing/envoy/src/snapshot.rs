@@ -1,30 +1,29 @@
-//! A snapshot in static form: what comes by discovery stands where it is looked up, so that Envoy judges all of it
-//! without a server.
+//! Converts xDS snapshots to static resources, so that Envoy can validate them without a management server.
 
 use std::collections::{HashMap, HashSet};
 
 use serde_json::{Map, Value, json};
 
-/// The types by which [`Snapshot::resources`] are sorted.
+/// The keys of [`Snapshot::resources`].
 const TYPES: [&str; 5] = ["secrets", "clusters", "endpoints", "listeners", "routes"];
 
-/// What an Envoy is to have at one moment.
+/// A complete set of xDS resources.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
-    /// Where it is from, for whoever reads that it is refused.
+    /// A description for error messages.
     pub what: String,
-    /// `secrets`, `clusters`, `endpoints`, `listeners` and `routes`, each a list of resources as JSON with Envoy's own
-    /// names of fields: what `portcullis translate --to xds` shows, and the keys that it does not.
+    /// `secrets`, `clusters`, `endpoints`, `listeners` and `routes`, each a list of resources in Envoy's JSON
+    /// format: the output of `portcullis translate --to xds`, plus the private keys.
     pub resources: Value,
 }
 
-/// The static resources that several snapshots are together: each has names and ports of its own there.
-pub(crate) fn together(snapshots: &[Snapshot]) -> Value {
+/// Merges several snapshots into one set of static resources, giving each distinct names and ports.
+pub(crate) fn merge(snapshots: &[Snapshot]) -> Value {
     let mut ports = 1..=u16::MAX;
     let mut all: [Vec<Value>; 3] = Default::default();
     for (number, snapshot) in snapshots.iter().enumerate() {
         let resources = renamed(&snapshot.resources, &names(&snapshot.resources), number);
-        for (all, own) in all.iter_mut().zip(statically(&resources, &mut ports)) {
+        for (all, own) in all.iter_mut().zip(to_static(&resources, &mut ports)) {
             all.extend(own);
         }
     }
@@ -32,8 +31,8 @@ pub(crate) fn together(snapshots: &[Snapshot]) -> Value {
     json!({ "secrets": secrets, "clusters": clusters, "listeners": listeners })
 }
 
-/// Secrets, clusters and listeners of one snapshot.
-fn statically(resources: &Value, ports: &mut impl Iterator<Item = u16>) -> [Vec<Value>; 3] {
+/// The static secrets, clusters and listeners of one snapshot.
+fn to_static(resources: &Value, ports: &mut impl Iterator<Item = u16>) -> [Vec<Value>; 3] {
     let [secrets, mut clusters, endpoints, mut listeners, routes] = TYPES.map(|kind| list(resources, kind));
     let tables: HashMap<&str, &Value> = routes.iter().map(|table| (name(table), table)).collect();
     let endpoints: HashMap<&str, &Value> = endpoints.iter().map(|one| (name(one), one)).collect();
@@ -45,12 +44,12 @@ fn statically(resources: &Value, ports: &mut impl Iterator<Item = u16>) -> [Vec<
     }
     for cluster in &mut clusters {
         each_object(cluster, &mut |object| inline(object, &tables));
-        hold_endpoints(cluster, &endpoints);
+        inline_endpoints(cluster, &endpoints);
     }
     [secrets, clusters, listeners]
 }
 
-/// Puts a route table where it is looked up; a secret that is not discovered is looked up among the static ones.
+/// Inlines an RDS route table. Removing `sds_config` makes Envoy look up the secret among the static ones.
 fn inline(object: &mut Map<String, Value>, tables: &HashMap<&str, &Value>) {
     object.remove("sds_config");
     if let Some(looked_up) = object.remove("rds") {
@@ -59,8 +58,8 @@ fn inline(object: &mut Map<String, Value>, tables: &HashMap<&str, &Value>) {
     }
 }
 
-/// Gives a cluster whose endpoints are discovered those that it would get.
-fn hold_endpoints(cluster: &mut Value, endpoints: &HashMap<&str, &Value>) {
+/// Turns an EDS cluster into a static cluster with the same endpoints.
+fn inline_endpoints(cluster: &mut Value, endpoints: &HashMap<&str, &Value>) {
     let own = cluster["name"].clone();
     let Some(fields) = cluster.as_object_mut() else { return };
     let Some(discovered) = fields.remove("eds_cluster_config") else { return };
@@ -81,7 +80,7 @@ fn each_object(value: &mut Value, change: &mut impl FnMut(&mut Map<String, Value
     }
 }
 
-/// The same with the snapshot's number before each of its names, wherever it stands.
+/// Prefixes every occurrence of a resource name with the snapshot's number.
 fn renamed(value: &Value, names: &HashSet<&str>, number: usize) -> Value {
     match value {
         Value::String(text) if names.contains(&**text) => Value::from(format!("{number} {text}")),
@@ -99,7 +98,7 @@ fn names(resources: &Value) -> HashSet<&str> {
     lists.flatten().map(name).collect()
 }
 
-/// The name of a resource; endpoints are called after their cluster.
+/// The name of a resource. A ClusterLoadAssignment is named after its cluster.
 fn name(resource: &Value) -> &str {
     let name = resource.get("name").or_else(|| resource.get("cluster_name"));
     name.and_then(Value::as_str).unwrap_or_default()
@@ -132,10 +131,10 @@ mod tests {
         }
     }
 
-    /// What is looked up stands where it is looked up, under names and ports that no other snapshot has.
+    /// Discovered resources are inlined, and names and ports are distinct among snapshots.
     #[test]
-    fn what_is_discovered_stands_where_it_is_looked_up() {
-        let all = together(&[snapshot(), snapshot()]);
+    fn discovered_resources_are_inlined() {
+        let all = merge(&[snapshot(), snapshot()]);
         assert_eq!(all["secrets"][1]["name"], "1 secret");
         let listener = &all["listeners"][1];
         assert_eq!(

@@ -1,4 +1,4 @@
-//! What Envoy says of configurations without serving them (`--mode validate`).
+//! Validates configurations with `envoy --mode validate`.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -6,45 +6,46 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::snapshot::{Snapshot, together};
+use crate::snapshot::{Snapshot, merge};
 use crate::{Error, file};
 
-/// Snapshots that are judged at one go; what a process costs is shared by them.
-const TOGETHER: usize = 32;
+/// The number of snapshots validated by one Envoy process, to share its startup cost.
+const BATCH_SIZE: usize = 32;
 
-/// Envoy's words, if it does not accept a bootstrap.
+/// Envoy's error message, if it rejects the bootstrap.
 ///
 /// # Errors
-/// When it cannot be asked.
+/// If Envoy cannot be run.
 pub fn refusal(program: &Path, bootstrap: &Value) -> Result<Option<String>, Error> {
     ask(program, bootstrap).map_err(file(program))
 }
 
-/// The snapshots that Envoy does not accept, and its words. `runtime` are the keys that the resources count on.
+/// The snapshots that Envoy rejects, each with the error message. `runtime` holds the runtime keys that they depend
+/// on.
 ///
 /// # Errors
-/// When it cannot be asked.
+/// If Envoy cannot be run.
 pub fn refused(
     program: &Path,
     runtime: &Value,
     snapshots: &[Snapshot],
 ) -> Result<Vec<(String, String)>, Error> {
-    let judged = snapshots.chunks(TOGETHER).map(|some| guilty(program, runtime, some));
+    let judged = snapshots.chunks(BATCH_SIZE).map(|some| bisect(program, runtime, some));
     Ok(judged.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-/// Those among them that are not accepted, found by halves.
-fn guilty(program: &Path, runtime: &Value, snapshots: &[Snapshot]) -> Result<Vec<(String, String)>, Error> {
+/// Finds the rejected snapshots by bisection.
+fn bisect(program: &Path, runtime: &Value, snapshots: &[Snapshot]) -> Result<Vec<(String, String)>, Error> {
     let bootstrap = json!({
         "layered_runtime": { "layers": [{ "name": "portcullis", "static_layer": runtime }] },
-        "static_resources": together(snapshots),
+        "static_resources": merge(snapshots),
     });
     match (refusal(program, &bootstrap)?, snapshots) {
         (None, _) => Ok(Vec::new()),
         (Some(words), [one]) => Ok(vec![(one.what.clone(), words)]),
         (Some(_), several) => {
             let (some, others) = several.split_at(several.len() / 2);
-            Ok([guilty(program, runtime, some)?, guilty(program, runtime, others)?].concat())
+            Ok([bisect(program, runtime, some)?, bisect(program, runtime, others)?].concat())
         }
     }
 }

@@ -1,8 +1,9 @@
-//! What a proxy of a fleet is sent, or finds in its cache: no body makes it panic, and what it puts together lacks nothing that
-//! it leads to.
+//! Resources that a remote native proxy receives or reads from its cache: no body causes a panic, and the assembled
+//! model has no dangling references.
 //!
-//! The first byte chooses a resource of the quick start. The rest takes the place of its body, or, after an odd second byte, is
-//! written over that body at the place that the third byte says, which keeps most of it sound.
+//! The first byte selects a resource of the quick start. If the second byte is even, the rest of the input replaces
+//! its body. If it is odd, the rest overwrites the body at the offset given by the third byte, which keeps most of
+//! it valid.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -12,7 +13,7 @@ use portcullis_store::{Change, Store};
 use portcullis_xds::ResourceType;
 use portcullis_xds::native::{Assembly, NativeTranslator, Received};
 
-static SOUND: LazyLock<Vec<(ResourceType, Received)>> = LazyLock::new(|| {
+static VALID: LazyLock<Vec<(ResourceType, Received)>> = LazyLock::new(|| {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/quickstart");
     let mut store = Store::new();
     store.apply(portcullis_files::load(&[files]).objects.into_iter().map(Change::Put));
@@ -24,14 +25,14 @@ static SOUND: LazyLock<Vec<(ResourceType, Received)>> = LazyLock::new(|| {
 
 pub(crate) fn run(bytes: &[u8]) {
     let [which, how, place, rest @ ..] = bytes else { return };
-    let (kind, mut changed) = SOUND[usize::from(*which) % SOUND.len()].clone();
+    let (kind, mut changed) = VALID[usize::from(*which) % VALID.len()].clone();
     let length = changed.body.len();
     let from = usize::from(*place) * length / 256;
     let replaced = if how % 2 == 1 { from..length.min(from + rest.len()) } else { 0..length };
     changed.body.splice(replaced, rest.iter().copied());
     let mut assembly = Assembly::new();
-    for (kind, sound) in &*SOUND {
-        assert_eq!(assembly.apply(*kind, vec![sound.clone()], &[]), []);
+    for (kind, valid) in &*VALID {
+        assert_eq!(assembly.apply(*kind, vec![valid.clone()], &[]), []);
     }
     let before = assembly.model().expect("the quick start is whole");
     let refused = assembly.apply(kind, vec![changed], &[]);

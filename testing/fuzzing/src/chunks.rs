@@ -1,6 +1,6 @@
-//! Chunked bodies: the decoder agrees with a second implementation, however the input is cut.
+//! Chunked bodies: the decoder agrees with a reference implementation, however the input is split.
 //!
-//! The first two bytes of the input say where to cut.
+//! The first two bytes of the input give the split positions.
 
 #[path = "../../../crates/http1/tests/codec/properties/agreement.rs"]
 mod agreement;

@@ -1,14 +1,14 @@
-//! ClientHellos: where segments end changes nothing, and the server name is the one that rustls reads, so that a
-//! connection is never led by one name and ended under another.
+//! ClientHello parsing: segmentation does not change the result, and the SNI equals the one that rustls reads, so
+//! that a connection is never routed by one name and terminated under another.
 //!
-//! The first two bytes of the input say where to cut.
+//! The first two bytes of the input give the split positions.
 
 use portcullis_proxy::{ClientHello, ClientHelloReader, NoClientHello};
 use rustls::server::Acceptor;
 
 type Read = Result<ClientHello, NoClientHello>;
 
-/// Beyond this rustls takes no handshake message.
+/// The largest handshake message that rustls accepts.
 const MESSAGE: usize = 0xffff;
 
 pub(crate) fn run(input: &[u8]) {
@@ -21,7 +21,7 @@ pub(crate) fn run(input: &[u8]) {
     }
 }
 
-/// What becomes of the input if it comes in pieces that end at `cuts`.
+/// The result when the input arrives in pieces that end at `cuts`.
 fn grown(input: &[u8], cuts: [usize; 2]) -> Read {
     let mut reader = ClientHelloReader::default();
     for cut in cuts {
@@ -33,7 +33,7 @@ fn grown(input: &[u8], cuts: [usize; 2]) -> Read {
     reader.read(input)
 }
 
-/// The name in a ClientHello that rustls takes.
+/// The SNI, if rustls accepts the ClientHello.
 fn name_for_rustls(input: &[u8]) -> Option<Option<String>> {
     let mut acceptor = Acceptor::default();
     let mut left = input.get(..MESSAGE).unwrap_or(input);

@@ -1,7 +1,7 @@
-//! Resolution of edits: after any of them, following gives what resolving afresh gives, and tells what changed.
+//! Incremental resolution: after any edit, the result equals a full resolution and the reported changes are right.
 //!
-//! The input stands in for the picks of the property test's universe, so that coverage steers which objects are made:
-//! an edit is a byte for its subject, one for the number of its picks, and the picks.
+//! The input replaces the property test's random choices, so that coverage guides which objects are generated. An
+//! edit is one byte for its subject, one for the number of choices, and the choices.
 
 #[path = "../../../crates/resolve/tests/resolution"]
 #[allow(dead_code, reason = "the tests do more with these than this target")]
@@ -18,14 +18,14 @@ use portcullis_resolve::Engine;
 use resolution::agreement;
 use resolution::universe::Edit;
 
-/// A resolution takes milliseconds here, and what a long run of edits finds a short one mostly does, too.
-const MOST_EDITS: usize = 8;
+/// A resolution takes milliseconds here, and short sequences find most of what long ones do.
+const MAX_EDITS: usize = 8;
 
 pub(crate) fn run(input: &[u8]) {
     let mut edits = Vec::new();
     let mut left = input;
     while let [subject, picks, rest @ ..] = left
-        && edits.len() < MOST_EDITS
+        && edits.len() < MAX_EDITS
     {
         let (picks, rest) = rest.split_at(usize::from(*picks % 48).min(rest.len()));
         edits.push(Edit { subject: usize::from(*subject), picks: picks.to_vec() });

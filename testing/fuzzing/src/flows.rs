@@ -1,21 +1,21 @@
-//! The flow table of UDP: after any run of beginnings, answers and ends it holds what a table holds that is written
-//! for being obviously right, and no more than its limit.
+//! The UDP flow table: after any sequence of new flows, responses and removals, it agrees with a simple reference
+//! model and stays within its limit.
 //!
-//! The first byte of the input is the limit; each other one is what happens, and to which client.
+//! The first byte of the input is the limit. Each further byte encodes an event and a client.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use portcullis_proxy::{FlowTable, FlowsFull};
 
-/// A flow of the table: nobody but the test knows when it began.
+/// A flow, numbered in order of creation.
 #[derive(Debug)]
 struct Flow {
     number: usize,
     answered: Cell<bool>,
 }
 
-/// All flows that there are, the oldest first, with their clients.
+/// The reference model: all flows with their clients, oldest first.
 #[derive(Default)]
 struct Model {
     flows: Vec<(u8, Rc<Flow>)>,
@@ -26,7 +26,7 @@ impl Model {
         self.flows.iter().position(|(of, _)| *of == client)
     }
 
-    /// The flow that goes, if there is one, for another of a client.
+    /// Makes room for a client's new flow and returns the evicted flow, if any.
     fn begin(&mut self, client: u8, limit: usize) -> Result<Option<usize>, FlowsFull> {
         let goes = match self.place(client) {
             None if self.flows.len() < limit => return Ok(None),
@@ -56,7 +56,7 @@ pub(crate) fn run(input: &[u8]) {
                 }
             }
             2 => table.get(&client).into_iter().for_each(|flow| flow.answered.set(true)),
-            // The client's last flow ends, or an earlier one that has long been displaced.
+            // Remove the client's latest flow, or an earlier one that was already evicted.
             _ => {
                 let back = usize::from(happening >> 2 & 3);
                 let Some((_, flow)) = begun.iter().rev().filter(|(of, _)| *of == client).nth(back) else {

@@ -1,6 +1,7 @@
-//! Heads: how input is cut changes nothing, httparse reads the same, and what is written is read back as it was.
+//! HTTP/1 message heads: splitting the input does not change the result, httparse agrees, and serialising
+//! round-trips.
 //!
-//! The first byte of the input says where to cut.
+//! The first byte of the input gives the split position.
 
 use portcullis_http1::{
     ConnectionField, Exchange, HeadError, RequestHead, RequestParser, ResponseHead, ResponseParser,
@@ -52,7 +53,7 @@ fn agrees_with_httparse(input: &[u8], used: usize, head: &RequestHead) {
     let mut other = httparse::Request::new(&mut fields);
     assert_eq!(other.parse(input), Ok(httparse::Status::Complete(used)));
     assert_eq!(other.method.map(str::as_bytes), Some(head.method_name()));
-    // The authority of a target takes the place of Host.
+    // The authority in the request target replaces Host.
     if head.scheme().is_none() && head.method_name() != b"CONNECT" {
         let theirs = other.headers.iter().map(|field| (field.name.as_bytes(), field.value));
         assert!(theirs.eq(head.fields.iter().map(|(name, value, _)| (name, value))));

@@ -1,7 +1,7 @@
-//! Requests of HTTP/3: where pieces of a stream end changes nothing, and a head that is let through is one message of
-//! HTTP/1.1 to us and to httparse, and the same one; its trailers add no line.
+//! HTTP/3 requests: splitting the stream does not change the result. An accepted head serialises to exactly one
+//! HTTP/1.1 message, on which our parser and httparse agree. Trailers cannot inject a line.
 //!
-//! The first byte of the input says how long the pieces are; the rest is the stream.
+//! The first byte of the input is the length of the pieces; the rest is the stream.
 
 use portcullis_proxy::{Http3Part, http3_head, http3_parts, http3_trailers};
 

@@ -1,7 +1,7 @@
-//! What each fuzz target does with its input: it panics where a promise is broken.
+//! The bodies of the fuzz targets. Each panics when an invariant is violated.
 //!
-//! `fuzz/` has a program for each of [`TARGETS`], which `cargo xtask fuzz` runs on the compiler that coverage needs.
-//! Here an ordinary test gives each the corpus that it has in `fuzz/corpora`, so that what was once found stays found.
+//! `fuzz/` has a binary for each of [`TARGETS`], which `cargo xtask fuzz` builds with coverage instrumentation. An
+//! ordinary test in this crate replays the corpora in `fuzz/corpora` as regression tests.
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,
@@ -26,9 +26,9 @@ mod yaml;
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// The name of its program in `fuzz/fuzz_targets`, and of its folder in `fuzz/corpora`.
+    /// The name of its binary in `fuzz/fuzz_targets` and of its directory in `fuzz/corpora`.
     pub name: &'static str,
-    /// What it does with an input.
+    /// Runs it on one input.
     pub body: fn(&[u8]),
 }
 
@@ -47,10 +47,10 @@ pub const TARGETS: [Target; 11] = [
     Target { name: "yaml", body: yaml::run },
 ];
 
-/// Gives an input to the target of this name.
+/// Runs the named target on one input.
 ///
 /// # Panics
-/// Where a promise is broken, and where there is no such target.
+/// If an invariant is violated, or there is no such target.
 pub fn run(name: &str, input: &[u8]) {
     let target = TARGETS.iter().find(|target| target.name == name).expect("a target of that name");
     (target.body)(input);

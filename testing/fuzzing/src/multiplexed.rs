@@ -1,15 +1,15 @@
-//! Heads of HTTP/2 and 3: what their validation lets through is one message of HTTP/1.1 to us and to httparse, and the
-//! same one, so that nothing can be smuggled to a backend of HTTP/1.1.
+//! HTTP/2 and HTTP/3 heads: an accepted head serialises to exactly one HTTP/1.1 message, on which our parser and
+//! httparse agree, so that no request can be smuggled to an HTTP/1.1 backend.
 //!
-//! The first byte of the input says which pseudo-fields there are and what follows the head; then come values, each
-//! with its length before it: the pseudo-fields, and names and values in turn.
+//! The first byte of the input selects the pseudo-headers and whether a body follows. The rest is length-prefixed
+//! values: the pseudo-headers, then alternating header names and values.
 
 use portcullis_http1::{
     ConnectionField, Exchange, Framing, HeadError, HeadLimits, Method, PseudoFields, RequestHead,
     RequestParser, ResponseHead, ResponseParser, TargetForm, Version, write_request, write_response,
 };
 
-/// What the first byte asks for.
+/// The flags in the first byte.
 struct Flags(u8);
 
 impl Flags {
@@ -30,7 +30,7 @@ impl Flags {
     }
 }
 
-/// Values with their length before each.
+/// Length-prefixed values.
 struct Values<'a>(&'a [u8]);
 
 impl<'a> Iterator for Values<'a> {
@@ -77,7 +77,7 @@ fn request(flags: &Flags, values: &mut Values<'_>) -> Result<RequestHead, HeadEr
     Ok(head)
 }
 
-/// Judges a request that was let through. `ended` says that no body followed the head.
+/// Checks an accepted request. `ended` means that no body follows the head.
 pub(crate) fn is_one_request(ended: bool, mut head: RequestHead) {
     assert!(!ended || head.framing() == Framing::None, "a body after the end");
     head.strip_hop_by_hop();
@@ -112,13 +112,13 @@ fn reads_the_same_to_httparse(out: &[u8], head: &RequestHead) {
     }
 }
 
-/// An answer of a backend: its status is the first value, its first two bytes. The fields are as `h2` lets them
-/// through.
+/// Checks a backend response. The first two bytes of the first value give the status. Only headers that `h2`
+/// accepts are added.
 fn response(flags: &Flags, mut values: Values<'_>) {
     let Some([high, low, ..]) = values.next() else { return };
     let status = 100 + u16::from_be_bytes([*high, *low]) % 900;
     if status == 101 {
-        return; // there is no such answer in HTTP/2 (RFC 9113 §8.6)
+        return; // HTTP/2 has no 101 (RFC 9113 §8.6)
     }
     let method = if flags.is_tunnel() { Method::Head } else { Method::Get };
     let mut head = ResponseHead::new();
@@ -134,7 +134,7 @@ fn response(flags: &Flags, mut values: Values<'_>) {
     }
 }
 
-/// RFC 9113 §8.2.1 and §8.2.2, as `h2` and `http` have them.
+/// RFC 9113 §8.2.1 and §8.2.2, as enforced by `h2` and `http`.
 fn is_h2_field(name: &[u8], value: &[u8]) -> bool {
     const CONNECTION: [&[u8]; 5] =
         [b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"];

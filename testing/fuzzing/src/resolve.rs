@@ -1,5 +1,5 @@
-//! Resolution of arbitrary objects: nothing panics, whether admission accepts them or only salvages a part,
-//! and following a change gives what resolving afresh gives.
+//! Resolution of arbitrary objects: nothing panics, whether admission accepts an object or only part of it, and an
+//! incremental update equals a full resolution.
 //!
 //! The bytes are YAML; good seeds are the examples and the cases of the resolve crate.
 

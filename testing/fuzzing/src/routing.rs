@@ -1,6 +1,6 @@
-//! Routing: for any rules and requests, table and trace say what the oracle says.
+//! Routing: for any rules and requests, the lookup table and its trace agree with the oracle.
 //!
-//! The input stands in for the random numbers of the property tests' generators, so that coverage steers them.
+//! The input replaces the random numbers of the property tests' generators, so that coverage guides them.
 
 #[path = "../../../crates/routing/tests/it/agreement.rs"]
 mod agreement;
@@ -19,12 +19,12 @@ use proptest::collection::vec;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-/// Random bytes that a table and its requests take at most: generators that reject would ask for ever where there are
-/// no more.
-const ENOUGH: usize = 64 * 1024;
+/// An upper bound on the random bytes that a table and its requests consume. Generators that use rejection sampling
+/// would loop forever once the bytes ran out.
+const PADDING_BYTES: usize = 64 * 1024;
 
-/// The input, and what goes on where it ends: the same bytes each time (xorshift64).
-fn endless(input: &[u8]) -> Vec<u8> {
+/// The input, padded with a fixed pseudo-random sequence (xorshift64).
+fn padded(input: &[u8]) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
     let more = std::iter::repeat_with(|| {
         state ^= state << 13;
@@ -32,11 +32,11 @@ fn endless(input: &[u8]) -> Vec<u8> {
         state ^= state << 17;
         state.to_le_bytes()
     });
-    input.iter().copied().chain(more.flatten().take(ENOUGH)).collect()
+    input.iter().copied().chain(more.flatten().take(PADDING_BYTES)).collect()
 }
 
 pub(crate) fn run(input: &[u8]) {
-    let rng = TestRng::from_seed(RngAlgorithm::PassThrough, &endless(input));
+    let rng = TestRng::from_seed(RngAlgorithm::PassThrough, &padded(input));
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
     let strategy = (generate::arb_routes(8), vec(generate::arb_request(), 1..8));
     let Ok(made) = strategy.new_tree(&mut runner) else { return };

@@ -1,9 +1,9 @@
-//! YAML and what is made of it: no bytes make reading panic, and every finding lies within the text.
+//! YAML loading: no input causes a panic, and every diagnostic has a position inside the text.
 
 use std::path::Path;
 
 pub(crate) fn run(bytes: &[u8]) {
-    // Kustomizations, charts and their templates are known by their names too.
+    // Kustomizations, charts and their templates are also recognised by file name.
     for name in ["fuzz.yaml", "kustomization.yaml", "templates/Chart.yaml"] {
         read(Path::new(name), bytes);
     }

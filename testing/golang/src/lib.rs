@@ -1,20 +1,22 @@
-//! What the tests take from Go: upstream modules as folders ([`Module`]), and programs of ours
-//! that link upstream code ([`Program`]), built once for each state of their sources.
+//! Go dependencies of the tests: upstream modules as directories ([`Module`]), and our Go programs that link
+//! upstream code ([`Program`]), cached by a hash of their sources.
 //!
-//! Any Go since 1.21 will do: it fetches the toolchain that a module asks for.
+//! Any Go from 1.21 on works, because it downloads the toolchain that a module requires.
 #![forbid(unsafe_code)]
 
+mod deprecated;
 mod module;
 mod program;
 mod toolchain;
 
+pub use deprecated::*;
 pub use module::{CONFORMANCE, ENVOY_GATEWAY, GATEWAY_API, Module};
-pub use program::{Output, Program, alone, cache_folder};
+pub use program::{Output, Program, cache_folder, lock_directory};
 pub use toolchain::is_usable;
 
 use std::{io, path::PathBuf};
 
-/// Why something of Go's cannot be had.
+/// Why a Go module or program is not available.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// `go` could not be started.
@@ -25,23 +27,23 @@ pub enum Error {
     Download {
         /// The module and its version.
         module: String,
-        /// What Go said.
+        /// Go's output.
         answer: String,
     },
     /// A program does not build.
     #[error("the Go module {} does not build: {status}", sources.display())]
     Build {
-        /// The folder of its sources.
+        /// The source directory.
         sources: PathBuf,
-        /// How the build ended.
+        /// The build's exit status.
         status: std::process::ExitStatus,
     },
     /// A file could not be read or written.
     #[error("{}: {cause}", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },

@@ -22,17 +22,17 @@ pub const CONFORMANCE: Module = Module::new("sigs.k8s.io/gateway-api/conformance
 pub const ENVOY_GATEWAY: Module = Module::new("github.com/envoyproxy/gateway", "v1.9.1", "auto");
 
 impl Module {
-    /// A module at a version. `toolchain` is the one its go.mod asks for, as `GOTOOLCHAIN` names it: `go mod
-    /// download` refuses an older one.
+    /// A module at a version. `toolchain` is the `GOTOOLCHAIN` that its go.mod requires; `go mod download` fails
+    /// with an older one.
     #[must_use]
     pub const fn new(path: &'static str, version: &'static str, toolchain: &'static str) -> Self {
         Self { path, version: Cow::Borrowed(version), toolchain }
     }
 
-    /// The file of Envoy Gateway that holds a CRD, by its plural.
+    /// The path of one of Envoy Gateway's CRDs, by its plural name.
     ///
     /// # Errors
-    /// When the module is not here and cannot be downloaded.
+    /// If the module is not cached and cannot be downloaded.
     pub fn envoy_gateway_crd(plural: &str) -> Result<PathBuf, Error> {
         let generated = "charts/gateway-helm/charts/crds/crds/generated";
         let name = format!("gateway.envoyproxy.io_{plural}.yaml");
@@ -45,10 +45,10 @@ impl Module {
         Self { version: Cow::Owned(version.to_owned()), ..self.clone() }
     }
 
-    /// The folder of the module's files, downloaded if need be.
+    /// The module's directory, downloaded if needed.
     ///
     /// # Errors
-    /// When Go is absent or the module cannot be downloaded.
+    /// If Go is not installed or the module cannot be downloaded.
     pub fn folder(&self) -> Result<PathBuf, Error> {
         let module = format!("{}@{}", self.path, self.version);
         let output = Command::new("go")

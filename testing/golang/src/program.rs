@@ -1,4 +1,4 @@
-//! Programs of ours, built outside the tree and kept there.
+//! Our Go programs, built into a cache outside the repository.
 
 use std::{
     env,
@@ -11,48 +11,48 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 
-/// A program that is built from a Go module of ours.
+/// A program built from one of our Go modules.
 #[derive(Clone, Debug)]
 pub struct Program {
-    /// The folder of its go.mod.
+    /// The directory of its go.mod.
     pub sources: PathBuf,
-    /// Its name, in the cache too.
+    /// The name of the binary and of its cache directory.
     pub name: &'static str,
     /// The `GOTOOLCHAIN` that builds it.
     pub toolchain: &'static str,
-    /// What the linker is told (`-ldflags`).
+    /// The value of `-ldflags`.
     pub linker_flags: &'static str,
-    /// What becomes the program.
+    /// What to build.
     pub output: Output,
 }
 
-/// What of a module becomes a program.
+/// The part of a module to build.
 #[derive(Clone, Copy, Debug)]
 pub enum Output {
     /// A main package, by its import path or as `.`.
     Package(&'static str),
-    /// The tests of the module's own folder, as one program.
+    /// The test binary of the module's root package.
     Tests,
 }
 
 impl Program {
-    /// The program's path; builds it if this state of its sources has not been built yet. A build shows what it
-    /// says, and takes idle time only.
+    /// The path of the binary, which is built at low priority if the cache has none for the current sources. The
+    /// build's output is shown.
     ///
     /// # Errors
-    /// When Go is absent or the module does not build.
+    /// If Go is not installed or the build fails.
     pub fn build(&self) -> Result<PathBuf, Error> {
         let folder = cache_folder().join(self.name).join(self.state()?);
         let program = folder.join(self.name);
         if program.exists() {
             return Ok(program);
         }
-        let _alone = alone(&folder)?;
+        let _alone = lock_directory(&folder)?;
         if program.exists() {
             return Ok(program);
         }
         eprintln!("building {} with Go, once for this state of {}", self.name, self.sources.display());
-        // A build that is cut off leaves no half of a program under its name.
+        // Build under a temporary name, so that an interrupted build leaves no partial binary.
         let built = folder.join("building");
         let status = self.command(&built).status().map_err(Error::Start)?;
         if !status.success() {
@@ -62,7 +62,7 @@ impl Program {
         Ok(program)
     }
 
-    /// What the build depends on, as a hash: the Go files, go.mod and go.sum, and how they are built.
+    /// The cache key: a hash of the Go files, go.mod, go.sum and the build options.
     fn state(&self) -> Result<String, Error> {
         let sources = &self.sources;
         let entries = fs::read_dir(sources).map_err(Error::file(sources))?;
@@ -97,12 +97,11 @@ impl Program {
     }
 }
 
-/// Makes a folder, and waits until nobody else makes something in it: tests of one process and of several need the same at
-/// the same time. It is ours until the file is dropped.
+/// Creates a directory and locks it against other threads and processes until the returned file is dropped.
 ///
 /// # Errors
-/// When the folder cannot be made or locked.
-pub fn alone(folder: &Path) -> Result<File, Error> {
+/// If the directory cannot be created or locked.
+pub fn lock_directory(folder: &Path) -> Result<File, Error> {
     fs::create_dir_all(folder).map_err(Error::file(folder))?;
     let path = folder.join("lock");
     let lock = File::create(&path).map_err(Error::file(&path))?;
@@ -110,7 +109,7 @@ pub fn alone(folder: &Path) -> Result<File, Error> {
     Ok(lock)
 }
 
-/// Where builds outside the tree are kept: `$XDG_CACHE_HOME/portcullis`, or `~/.cache/portcullis`.
+/// The build cache: `$XDG_CACHE_HOME/portcullis`, or `~/.cache/portcullis`.
 #[must_use]
 pub fn cache_folder() -> PathBuf {
     let caches = env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
@@ -126,15 +125,15 @@ fn is_source(file: &Path) -> bool {
 mod tests {
     use super::*;
 
-    /// Tests of one process that need a program at the same time have it built once, and each finds it.
+    /// Concurrent tests that need the same program build it once, and all find it.
     #[test]
-    fn who_needs_a_program_that_is_being_built_waits_for_it() {
+    fn a_second_caller_waits_for_the_directory_lock() {
         let folder = tempfile::tempdir().unwrap();
-        let first = alone(folder.path()).unwrap();
+        let first = lock_directory(folder.path()).unwrap();
         let (tell, told) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                let _second = alone(folder.path()).unwrap();
+                let _second = lock_directory(folder.path()).unwrap();
                 tell.send(folder.path().join("made").exists()).unwrap();
             });
             fs::write(folder.path().join("made"), "").unwrap();
@@ -144,9 +143,9 @@ mod tests {
         assert!(told.recv().unwrap());
     }
 
-    /// A change of go.sum or of a Go file asks for another build, a change of a text beside them does not.
+    /// Changing go.sum or a Go file causes a rebuild; changing another file does not.
     #[test]
-    fn a_state_is_named_by_the_sources() {
+    fn the_cache_key_depends_on_the_sources() {
         let folder = tempfile::tempdir().unwrap();
         let program = Program {
             sources: folder.path().to_path_buf(),

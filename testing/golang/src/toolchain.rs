@@ -1,19 +1,19 @@
-//! The Go that is installed.
+//! The installed Go toolchain.
 
 use std::{env, process::Command};
 
-/// The minor release of the Go that is installed: 26 of `go version go1.26.8 linux/amd64`.
+/// The installed minor version: 26 for `go version go1.26.8 linux/amd64`.
 fn release() -> Option<u32> {
     let output = Command::new("go").arg("version").output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     text.split("go1.").nth(1)?.split(['.', ' ']).next()?.parse().ok()
 }
 
-/// Whether there is a Go that can fetch the toolchains it needs, so 1.21 or later. Without one a laptop skips what
-/// needs it, saying so, and CI fails.
+/// Whether Go 1.21 or later is installed, which can download other toolchains. If not, prints a notice so that the
+/// test can be skipped.
 ///
 /// # Panics
-/// In CI, where there is none.
+/// In CI, if it is not.
 #[must_use]
 pub fn is_usable() -> bool {
     let lacking = match release() {

@@ -1,4 +1,4 @@
-//! One object changes among many.
+//! The cost of changing one object among many.
 
 use portcullis_api::Object;
 use portcullis_store::Change;
@@ -8,14 +8,14 @@ use crate::objects::{self, Layout};
 use crate::product::{Product, listen};
 use crate::{Outcome, lookups};
 
-/// Changes of which the mean is taken: enough that the seeds of hashes do not show.
+/// The number of changes to average, enough to hide the effect of random hash seeds.
 const TIMES: usize = 300;
 /// A prime: its multiples spread the changes over all objects.
 const STRIDE: usize = 7_919;
-/// Where endpoints are; no request goes there.
+/// The endpoints' port. No request is sent there.
 const PORT: usize = 20_000;
 
-/// Makes an object of its number and generation.
+/// Builds an object from its number and generation.
 type Make<'m> = &'m dyn Fn(usize, usize) -> Outcome<Object>;
 
 pub(crate) fn of_routes(layout: Layout, size: usize) -> Outcome {
@@ -60,7 +60,7 @@ pub(crate) fn of_sets(size: usize) -> Outcome {
     end()
 }
 
-/// Ends without dropping everything, which under callgrind takes longer than what was counted.
+/// Exits without running destructors, which under callgrind take longer than the measured work.
 fn end() -> ! {
     std::process::exit(0)
 }
@@ -69,7 +69,7 @@ fn edits(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
     (1..=TIMES).map(|step| make(step * STRIDE % size, step + 1).map(Change::Put)).collect()
 }
 
-/// Objects go and come again.
+/// Removes objects and adds them again.
 fn turnover(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
     let mut changes = Vec::new();
     for step in 1..=TIMES / 2 {

@@ -20,7 +20,7 @@ pub(crate) fn run() -> Outcome {
     chunks()
 }
 
-/// Copies of a message, in turn. What copying and comparing bytes costs depends on where they lie.
+/// Consecutive copies of a message, because the cost of copying and comparing bytes depends on their alignment.
 fn placed(message: &[u8]) -> Vec<u8> {
     message.repeat(TIMES)
 }

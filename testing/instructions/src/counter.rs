@@ -1,16 +1,16 @@
-//! Telling callgrind what counts, without unsafe code: it knows two of these functions by their names.
+//! Controls callgrind without unsafe code: it is configured with the names of two of these functions.
 
 use std::hint::black_box;
 use std::process::{Command, Stdio};
 
 use crate::Outcome;
 
-/// Has callgrind begin to look. Until then the program runs many times faster, which setting up needs.
+/// Turns on instrumentation. Setup runs before this, because the program is many times faster without it.
 pub(crate) fn begin() -> Outcome {
     let mut vgdb = Command::new("vgdb");
     vgdb.arg(format!("--pid={}", std::process::id())).args(["--max-invoke-ms=0", "instrumentation", "on"]);
     let mut vgdb = vgdb.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    // Valgrind hears commands only while the program runs; waking it would need the right to trace.
+    // Valgrind only processes commands while the program runs, so spin. Waking it would need ptrace permission.
     loop {
         if let Some(status) = vgdb.try_wait()? {
             return ensure(status.success(), "callgrind cannot be reached");
@@ -18,26 +18,26 @@ pub(crate) fn begin() -> Outcome {
     }
 }
 
-/// Does work that counts; in a scenario where all threads count from the start, work that does not.
+/// Runs `work` with counting toggled: on, or off in a scenario that counts all threads from the start.
 #[inline(never)]
 pub(crate) fn toggled(work: &mut dyn FnMut() -> Outcome) -> Outcome {
     black_box(black_box(work)())
 }
 
-/// Callgrind writes a file with what has counted since the last call; the line says what that was, and how many of it.
+/// Makes callgrind dump the counts since the last call, and prints their name and the number of repetitions.
 #[inline(never)]
 pub(crate) fn report(name: &str, times: usize) {
     println!("{times} {name}");
 }
 
-/// Counts work that is done many times.
+/// Counts `times` repetitions of `work`.
 pub(crate) fn repeat(name: &str, times: usize, mut work: impl FnMut() -> Outcome) -> Outcome {
     toggled(&mut || (0..times).try_for_each(|_| work()))?;
     report(name, times);
     Ok(())
 }
 
-/// Work that went wrong is no result, however cheap it was.
+/// Fails the measurement if the work did not have the expected result.
 pub(crate) fn ensure(holds: bool, otherwise: &str) -> Outcome {
     if holds { Ok(()) } else { Err(otherwise.into()) }
 }

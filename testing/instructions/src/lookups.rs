@@ -14,7 +14,7 @@ const NO_HEADERS: &[(HeaderName, HeaderValue)] = &[];
 
 /// Tables, and a host and path for each lookup.
 pub(crate) struct Lookups {
-    /// Of small ones there are many alike: which keys collide in a single one is chance, and would show.
+    /// Small tables are built many times, so that chance hash collisions in one of them average out.
     tables: Vec<PortTable<()>>,
     asked: Vec<(String, String)>,
     size: usize,
@@ -23,7 +23,7 @@ pub(crate) struct Lookups {
 impl Lookups {
     pub(crate) fn of(model: &Model, layout: Layout, size: usize) -> Outcome<Lookups> {
         let port = model.ports.values().next().ok_or("nothing is served")?;
-        // With copies of the routes: tables that held the model's own would spare the proxy the dropping of them.
+        // Copy the routes. If the tables shared them with the model, the proxy would not pay for dropping them.
         let mut port = Port::clone(port);
         port.listeners = port.listeners.iter().map(|listener| copy(listener).into()).collect();
         let tables = (0..TIMES / size).map(|_| PortTable::build(&port, |_, _, _| ())).collect();

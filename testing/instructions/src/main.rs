@@ -1,7 +1,7 @@
-//! The work whose instructions `cargo xtask instructions` counts: `instructions SCENARIO SIZE`, under callgrind.
+//! The workloads that `cargo xtask instructions` measures. It runs `instructions SCENARIO SIZE` under callgrind.
 //!
-//! Read in this order: `counter` (how callgrind is told what counts), `product` (store, resolution and proxy), `objects`
-//! (what they are given), and the scenarios: `codec`, `lookups`, `requests`, `changes`.
+//! Read in this order: `counter` (controls callgrind), `product` (store, resolver and proxy), `objects` (their
+//! input), and the scenarios: `codec`, `lookups`, `requests`, `changes`.
 #![forbid(unsafe_code)]
 
 mod changes;
@@ -15,7 +15,7 @@ mod wire;
 
 use objects::Layout;
 
-/// That of the product.
+/// The same allocator as the `portcullis` binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! The objects of the scenarios. Numbers are written equally long, so that names cost the same among few and many.
+//! The objects of the scenarios. Numbers are zero-padded, so that names cost the same at every size.
 
 use portcullis_api::{Object, admit};
 use rcgen::{CertificateParams, KeyPair};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::Outcome;
 
-/// What tells routes apart.
+/// What distinguishes the routes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Layout {
     /// Their paths; they have one host and one Service.
@@ -44,7 +44,7 @@ pub(crate) fn object(kind: &str, name: &str, generation: usize, spec: &Value) ->
     )
 }
 
-/// A Gateway that speaks HTTP at a port, and its class.
+/// A Gateway with an HTTP listener on `port`, and its GatewayClass.
 pub(crate) fn gateway(port: u16) -> Outcome<[Object; 2]> {
     let class = json!({"controllerName": portcullis_resolve::NATIVE_CONTROLLER});
     let gateway = json!({
@@ -56,7 +56,7 @@ pub(crate) fn gateway(port: u16) -> Outcome<[Object; 2]> {
     Ok([object("GatewayClass", "portcullis", 1, &class)?, object("Gateway", "gw", 1, &gateway)?])
 }
 
-/// A route. Each generation sets another value of a header.
+/// A route. Each generation sets a different header value.
 pub(crate) fn route(layout: Layout, number: usize, generation: usize) -> Outcome<Object> {
     let set = json!({"set": [{"name": "x-version", "value": format!("{generation:05}")}]});
     let rule = json!({
@@ -89,7 +89,7 @@ pub(crate) fn slice(number: usize, port: usize) -> Outcome<Object> {
     }))
 }
 
-/// A ListenerSet for HTTPS. Each generation has another hostname.
+/// An HTTPS ListenerSet. Each generation has a different hostname.
 pub(crate) fn set(port: u16, number: usize, generation: usize) -> Outcome<Object> {
     let listener = json!({
         "name": "web", "port": port, "protocol": "HTTPS",

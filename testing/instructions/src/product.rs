@@ -1,4 +1,4 @@
-//! A store, its resolution and a proxy of one worker, with a client.
+//! A store, a resolver and a single-worker proxy, with a client.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -20,7 +20,7 @@ pub(crate) struct Product {
     pub(crate) client: TcpStream,
 }
 
-/// A socket at a port that was free, and that port.
+/// A socket bound to a free port, and that port.
 pub(crate) fn listen() -> Outcome<(TcpListener, u16)> {
     let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let port = socket.local_addr()?.port();
@@ -28,7 +28,8 @@ pub(crate) fn listen() -> Outcome<(TcpListener, u16)> {
 }
 
 impl Product {
-    /// Serves a Gateway with these objects. A socket that has kept a port free for them is closed in time.
+    /// Serves a Gateway with these objects. `reserved` holds a port for them and is closed just before the proxy
+    /// binds it.
     pub(crate) fn start(objects: Vec<Object>, reserved: Option<TcpListener>) -> Outcome<Product> {
         let (socket, port) = listen()?;
         let mut store = Store::new();
@@ -49,7 +50,8 @@ impl Product {
         &self.resolver.resolved().model
     }
 
-    /// Counts what changes cost, one at a time: in resolution, then in the proxy, which is the last to hold each model.
+    /// Counts the cost of applying changes one at a time: first in the resolver, then in the proxy, which drops
+    /// each old model.
     pub(crate) fn count(&mut self, name: &str, changes: Vec<Change>) -> Outcome {
         let times = changes.len();
         let (mut changes, mut models) = (changes.into_iter(), Vec::with_capacity(times));
@@ -62,7 +64,7 @@ impl Product {
             })
         })?;
         report(&format!("{name}: resolve"), times);
-        self.client = TcpStream::connect(self.client.peer_addr()?)?; // the last one may have been idle for too long
+        self.client = TcpStream::connect(self.client.peer_addr()?)?; // the previous connection may have timed out
         self.await_worker()?;
         for model in models {
             toggled(&mut || {
@@ -75,7 +77,7 @@ impl Product {
         Ok(())
     }
 
-    /// A worker that answers has the newest tables, and has dropped those before.
+    /// Once the worker responds, it has the newest tables and has dropped the old ones.
     fn await_worker(&mut self) -> Outcome {
         self.client.write_all(b"HEAD / HTTP/1.1\r\nHost: nowhere.test\r\n\r\n")?;
         wire::receive(&mut self.client, b"HTTP/1.1 404", wire::HEAD_END)

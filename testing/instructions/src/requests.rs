@@ -1,4 +1,5 @@
-//! Whole requests through the proxy. All its threads count; client and backend, which take turns in this one, do not.
+//! Complete requests through the proxy. All of its threads are counted; the client and backend, which run on this
+//! thread, are not.
 
 use std::io::Write;
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +11,7 @@ use crate::counter::{self, report, toggled};
 use crate::product::{Product, listen};
 use crate::{Outcome, objects, wire};
 
-/// The middle one of the rounds is taken, so that neither warming up nor what timers do now and then shows.
+/// The median round is used, which excludes warm-up and occasional timer work.
 const ROUNDS: usize = 15;
 const TIMES: usize = 100;
 
@@ -44,7 +45,7 @@ pub(crate) fn run() -> Outcome {
 fn accept(socket: &TcpListener) -> Outcome<TcpStream> {
     socket.set_nonblocking(true)?;
     let began = Instant::now();
-    while began.elapsed() < wire::PATIENCE {
+    while began.elapsed() < wire::TIMEOUT {
         if let Ok((stream, _)) = socket.accept() {
             return Ok(stream);
         }

@@ -10,12 +10,12 @@ use crate::counter::ensure;
 /// The end of a head.
 pub(crate) const HEAD_END: &[u8] = b"\r\n\r\n";
 
-/// An answer with a body of 12 bytes.
+/// A response with a 12-byte body.
 pub(crate) const RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\nServer: backend\r\nDate: Mon, 30 Nov 2026 03:00:00 GMT\r\n\
 Content-Type: text/plain\r\nContent-Length: 12\r\nConnection: keep-alive\r\nETag: \"5f-12\"\r\n\r\nhello world\n";
 
-/// After this, nothing is going to come.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// How long to wait for a connection or a message.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A request as a browser sends it.
 pub(crate) fn request(path: &str) -> Vec<u8> {
@@ -28,9 +28,9 @@ pub(crate) fn request(path: &str) -> Vec<u8> {
     format!("GET {path} HTTP/1.1\r\n{fields}\r\n").into_bytes()
 }
 
-/// Reads a message that begins and ends like this.
+/// Reads a message and checks that it starts with `beginning` and ends with `end`.
 pub(crate) fn receive(stream: &mut TcpStream, beginning: &[u8], end: &[u8]) -> Outcome {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let (mut message, mut buffer) = (Vec::new(), [0; 2048]);
     while !message.ends_with(end) {
         let read = stream.read(&mut buffer)?;

@@ -1,4 +1,4 @@
-//! Whether portcullis-api and whoever judges say the same.
+//! Compares the admission results of portcullis-api with the reference verdicts.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::{Cause, Verdict, coverage::Trial};
 
-/// Shows the first disagreement of each kind between portcullis-api and the verdicts.
+/// Asserts that portcullis-api agrees with the verdicts. A failure shows the first disagreement of each kind.
 ///
 /// # Panics
-/// When there is one.
+/// If they disagree.
 pub fn assert_agreement(trials: &[Trial], verdicts: &[Verdict]) {
     let mut kinds = BTreeMap::<String, (usize, String)>::new();
     for (trial, verdict) in trials.iter().zip(verdicts) {
@@ -26,10 +26,10 @@ pub fn assert_agreement(trials: &[Trial], verdicts: &[Verdict]) {
     assert!(kinds.is_empty(), "{total} disagreements of {} kinds:\n{}", kinds.len(), shown.join("\n"));
 }
 
-/// What we say otherwise than the referee, each as `kind | particulars`.
+/// The differences between our result and the referee's, each as `kind | details`.
 fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
     let admitted = admit_stored(object.clone());
-    // An API server prunes every unknown field; that some are errors to us is compared as such a field.
+    // An API server prunes all unknown fields. We report some as errors, but compare them as unknown fields.
     let (errors, notes): (Vec<&Diagnostic>, Vec<&Diagnostic>) = admitted
         .diagnostics
         .iter()
@@ -62,8 +62,9 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
     found
 }
 
-/// Files and clusters are read by `admit`, which takes the shapes of earlier releases too. It must read what the current
-/// CRDs admit as they do, and reject what they reject anywhere but at the fields that earlier CRDs had otherwise.
+/// Files and clusters are read by `admit`, which also accepts the schemas of earlier releases. It must give the
+/// same object for anything that the current CRDs accept, and reject what they reject, except at fields whose
+/// schema has changed.
 fn of_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
     const CHANGED: [&str; 6] =
         ["spec.rules", ".codes", ".allowHeaders", ".value", "spec.validation", ".caCertificateRefs"];
@@ -114,7 +115,7 @@ fn kind_of(cause: &Cause) -> String {
 fn unknown_fields(notes: &[&Diagnostic], verdict: &Verdict) -> Option<String> {
     let warnings = notes.iter().filter(|note| note.severity() >= Severity::Warning);
     let mut ours: Vec<String> = warnings.map(|note| canonical(&note.path.to_string())).collect();
-    // What a value of the wrong type holds is unknown to the referee; to us only the value is wrong.
+    // The referee reports the contents of a wrongly typed value as unknown fields; we only report the value.
     let wrong_types = verdict.causes.iter().filter(|cause| cause.kind == "FieldValueTypeInvalid");
     let wrong_types: Vec<&str> = wrong_types.map(|cause| cause.path.as_str()).collect();
     let said = |path: &&String| !wrong_types.iter().any(|wrong| is_within(path, wrong));
@@ -125,7 +126,7 @@ fn unknown_fields(notes: &[&Diagnostic], verdict: &Verdict) -> Option<String> {
     (ours != theirs).then(|| format!("unknown fields | {ours:?} but {theirs:?}"))
 }
 
-/// Whether a path is another or lies below it, however keys of maps are written.
+/// Whether `path` equals `other` or lies below it, in either notation for map keys.
 fn is_within(path: &str, other: &str) -> bool {
     let (path, other) = (canonical(path), canonical(other));
     path.strip_prefix(&other).is_some_and(|rest| rest.is_empty() || other.is_empty() || rest.starts_with('.'))
@@ -135,8 +136,8 @@ fn canonical(path: &str) -> String {
     path.replace('[', ".").replace(']', "")
 }
 
-/// A value without what says nothing: nulls, and empty lists and objects. What we parse is written
-/// in one form: durations, times and the preferred version.
+/// Normalises a value for comparison: removes nulls, empty lists and empty objects, canonicalises durations, and
+/// ignores timestamps and the API version.
 fn plain(value: &Value) -> Value {
     let says = |value: &Value| match value {
         Value::Null => false,

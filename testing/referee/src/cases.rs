@@ -1,5 +1,5 @@
-//! Cases written by hand, in YAML: rich objects in `objects/`, and in `cases/` tables of values that
-//! break one rule when they are put into them.
+//! Hand-written YAML cases. `objects/` has fully populated objects; `cases/` has tables of values that violate one
+//! rule when inserted into them.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -17,7 +17,7 @@ use crate::{
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Table {
-    /// Where the values of all cases go, by kind.
+    /// The paths at which the cases' values are inserted, by kind.
     sites: BTreeMap<String, Vec<String>>,
     cases: Vec<Case>,
 }
@@ -25,25 +25,26 @@ struct Table {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Case {
-    /// What it is about: the message of a rule, or a limit as coverage prints it.
+    /// The constraint under test: a CEL rule's message, or a limit as the coverage report prints it.
     #[serde(alias = "limit")]
     rule: String,
-    /// Why another limit always refuses first, so that no object can break this rule.
+    /// Set if another constraint always rejects the object first, so that this rule cannot be violated; gives the
+    /// reason.
     shadowed: Option<String>,
-    /// Where below the site the values go.
+    /// The path below the site at which the values are inserted.
     #[serde(default)]
     at: String,
-    /// Where below that the refusal points.
+    /// The path below that which the error names.
     #[serde(default)]
     cause: String,
-    /// Where below the values' place others refuse too, whatever is tried.
+    /// Paths below the inserted value at which other constraints unavoidably fail too.
     #[serde(default)]
     besides: Vec<String>,
     bad: Value,
     good: Value,
 }
 
-/// The rich objects of `objects/`: those of a kind populate all its properties together.
+/// The objects in `objects/`. Together, those of a kind set all of its properties.
 pub fn rich_objects(referee: &Referee) -> Vec<Value> {
     documents(referee, "objects").collect()
 }
@@ -51,7 +52,7 @@ pub fn rich_objects(referee: &Referee) -> Vec<Value> {
 /// Every case, in every served version whose CRD has its rule.
 ///
 /// # Panics
-/// When no version has the rule or limit: the case is about something that no longer exists.
+/// If no version has the rule or limit, which means that the case is obsolete.
 pub fn trials(referee: &Referee, versions: &[Version], rich: &[Value]) -> Vec<Trial> {
     let tables = documents(referee, "cases").map(|table| serde_json::from_value::<Table>(table).unwrap());
     let mut trials = Vec::new();

@@ -1,4 +1,4 @@
-//! What was tried, and which limits and rules of the CRDs it broke and kept.
+//! Test objects, and which constraints of the CRDs they violate and satisfy.
 
 use std::fmt::Write as _;
 
@@ -6,47 +6,47 @@ use serde_json::Value;
 
 use crate::{Cause, Verdict, crd::Version};
 
-/// An object put before the referee and portcullis-api.
+/// An object that both the referee and portcullis-api validate.
 #[derive(Clone, Debug)]
 pub struct Trial {
-    /// Where it comes from.
+    /// A description of its source.
     pub name: String,
-    /// The version it is of, as a position in the list of versions.
+    /// Its API version, as an index into the list of versions.
     pub version: usize,
     /// The object.
     pub object: Value,
-    /// What it is to show.
+    /// The expected result.
     pub claim: Claim,
-    /// Whether a person says so: a generated claim may turn out wrong.
+    /// Whether it was written by hand. The claim of a generated object may turn out to be wrong.
     pub by_hand: bool,
 }
 
-/// What an object is to show about a limit or rule, a position in the version's list of sites.
+/// The expected result for one constraint. `site` is an index into the version's sites.
 #[derive(Clone, Debug)]
 pub enum Claim {
-    /// Nothing in particular.
+    /// No expectation.
     Nothing,
-    /// It breaks this alone.
+    /// The object violates only this constraint.
     Breaks {
-        /// What it breaks.
+        /// The violated constraint.
         site: usize,
-        /// Where others refuse too, whatever is tried.
+        /// Paths at which other constraints unavoidably fail too.
         besides: Vec<String>,
     },
-    /// It would break this, and another limit refuses first.
+    /// The object would violate this constraint, but another one rejects it first.
     Shadowed {
-        /// What it would break.
+        /// The shadowed constraint.
         site: usize,
     },
-    /// It is just inside.
+    /// The object is just within this constraint.
     Keeps {
-        /// What it keeps.
+        /// The satisfied constraint.
         site: usize,
     },
 }
 
 impl Claim {
-    /// What it is about.
+    /// The constraint that the claim is about.
     pub const fn site(&self) -> Option<usize> {
         match self {
             Self::Nothing => None,
@@ -62,13 +62,13 @@ impl Trial {
         Self { name, version: number, object, claim, by_hand: false }
     }
 
-    /// The same trial, whose claim must hold.
+    /// Marks the trial as hand-written, so its claim must hold.
     #[must_use]
     pub fn by_hand(self) -> Self {
         Self { by_hand: true, ..self }
     }
 
-    /// Whether the verdict bears the claim out.
+    /// Whether the verdict confirms the claim.
     pub fn holds(&self, version: &Version, verdict: &Verdict) -> bool {
         match &self.claim {
             Claim::Nothing => true,
@@ -78,8 +78,8 @@ impl Trial {
             }
             Claim::Breaks { site, besides } => {
                 let breaks = |cause| version.site_of(cause) == Some(*site);
-                // What is generated may break other limits of the same field: an empty text has
-                // no pattern either, and a number is not among the values of an enumeration.
+                // A generated value may violate other constraints of the same field: an empty string also fails the
+                // pattern, and a number is also not in the enum.
                 let same_field = |cause: &Cause| {
                     let path = version.schema_path(&cause.path).unwrap_or_default();
                     !self.by_hand && path.starts_with(&version.sites[*site].path)
@@ -92,7 +92,7 @@ impl Trial {
     }
 }
 
-/// How often each site of each version was broken alone and kept.
+/// How often each constraint of each version was the only one violated, and how often it was satisfied.
 #[derive(Debug)]
 pub struct Coverage {
     counts: Vec<Vec<Count>>,
@@ -123,13 +123,13 @@ impl Coverage {
         Self { counts }
     }
 
-    /// Whether nothing broke this site alone yet, or nothing kept it.
+    /// Whether this constraint still lacks a violating or a satisfying object.
     pub fn lacks(&self, version: usize, site: usize) -> bool {
         let Count { broken, kept } = self.counts[version][site];
         broken == 0 || kept == 0
     }
 
-    /// Whether what a trial is to show was not shown yet.
+    /// Whether the trial would add coverage.
     pub fn wants(&self, trial: &Trial) -> bool {
         let count = |site: usize| self.counts[trial.version][site];
         match &trial.claim {
@@ -139,7 +139,7 @@ impl Coverage {
         }
     }
 
-    /// A line for each site: how often it was broken alone, how often kept.
+    /// One line per constraint with both counts.
     pub fn report(&self, versions: &[Version]) -> String {
         let mut text = String::new();
         for (version, counts) in versions.iter().zip(&self.counts) {
@@ -151,7 +151,7 @@ impl Coverage {
         text
     }
 
-    /// The sites that nothing broke alone, or nothing kept.
+    /// The constraints that lack a violating or a satisfying object.
     pub fn gaps(&self, versions: &[Version]) -> Vec<String> {
         let mut gaps = Vec::new();
         for (version, counts) in versions.iter().zip(&self.counts) {

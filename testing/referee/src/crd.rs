@@ -1,4 +1,4 @@
-//! CRDs: every limit and rule by which an object can be refused, as a list.
+//! Lists every constraint in the CRDs that can reject an object.
 
 use std::fmt;
 
@@ -11,55 +11,55 @@ use crate::{Cause, Referee};
 pub struct Version {
     /// The kind, such as `HTTPRoute`.
     pub kind: String,
-    /// What its objects write as `apiVersion`.
+    /// The `apiVersion` of its objects.
     pub api_version: String,
     /// The schema of the whole object.
     pub schema: Value,
-    /// Everything in it that can refuse an object when it is created.
+    /// All constraints that apply when an object is created.
     pub sites: Vec<Site>,
 }
 
-/// Something that can refuse an object.
+/// One constraint on one field.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Site {
-    /// The field it is about, as a schema path such as `spec.listeners[].name`.
+    /// The field, as a schema path such as `spec.listeners[].name`.
     pub path: String,
-    /// What it asks of it.
+    /// The constraint.
     pub limit: Limit,
 }
 
-/// What a schema asks of a value.
+/// A schema constraint on a value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Limit {
-    /// The field is there.
+    /// The field is required.
     Required,
-    /// It has this JSON type.
+    /// The JSON type.
     Type(String),
-    /// It has this format; the API server knows the types of integers, times and addresses.
+    /// The format. The API server checks those of integers, timestamps and addresses.
     Format(String),
-    /// It is one of some values.
+    /// The allowed values.
     Enum(Vec<String>),
-    /// It matches.
+    /// A regular expression.
     Pattern,
-    /// It has so many characters.
+    /// The minimum number of characters.
     MinLength(u64),
-    /// It has no more characters.
+    /// The maximum number of characters.
     MaxLength(u64),
-    /// It has so many entries.
+    /// The minimum number of list entries.
     MinItems(u64),
-    /// It has no more entries.
+    /// The maximum number of list entries.
     MaxItems(u64),
-    /// It has no more keys.
+    /// The maximum number of map keys.
     MaxProperties(u64),
-    /// It is no less.
+    /// The minimum value.
     Minimum(i64),
-    /// It is no more.
+    /// The maximum value.
     Maximum(i64),
-    /// No two entries are the same, or have the same keys.
+    /// List entries are unique, as a whole or in these keys.
     Unique(Vec<String>),
-    /// It fits exactly one of several schemas.
+    /// The value matches exactly one of several schemas.
     OneOf,
-    /// A CEL rule holds, known by its message.
+    /// A CEL rule, identified by its message.
     Rule(String),
 }
 
@@ -92,22 +92,22 @@ fn versions_of(spec: &Value) -> Vec<Version> {
 }
 
 impl Version {
-    /// What the cause of a refusal names.
+    /// The index of the constraint that `cause` reports.
     pub fn site_of(&self, cause: &Cause) -> Option<usize> {
         let path = self.schema_path(&cause.path)?;
-        // Of a repetition the second place is told, not the list.
+        // A duplicate is reported at the second entry, not at the list.
         let path = if cause.kind == "FieldValueDuplicate" { path.strip_suffix("[]")? } else { &path };
         self.sites.iter().position(|site| site.path == path && site.limit.is_named_by(cause))
     }
 
-    /// The schema path of a field path, `{}` standing for a key of a map.
+    /// Converts a field path to a schema path, in which `{}` stands for a map key.
     pub fn schema_path(&self, path: &str) -> Option<String> {
         let (mut schema, mut rest, mut found) = (&self.schema, path, String::new());
         while !rest.is_empty() {
             if let Some(values) = schema.get("additionalProperties").filter(|values| values.is_object()) {
                 found.push_str("{}");
                 if values["type"] != "object" {
-                    return Some(found); // the key is all that is left, whatever dots it has
+                    return Some(found); // the rest is the key, even if it contains dots
                 }
                 let key = rest.strip_prefix(['.', '[']).unwrap_or(rest);
                 rest = &key[key.find(['.', '[', ']']).unwrap_or(key.len())..];
@@ -164,7 +164,7 @@ fn is_at_or_below(path: &str, other: &str) -> bool {
     path.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', '{']))
 }
 
-/// The properties that a rule always refuses: nothing below them can be kept.
+/// The properties that a rule always rejects. No constraint below them can be satisfied.
 fn forbidden(schema: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for (path, schema) in properties(schema) {
@@ -189,7 +189,7 @@ fn collect<'a>(path: String, schema: &'a Value, found: &mut Vec<(String, &'a Val
     found.push((path, schema));
 }
 
-/// The fields an object may not lack; one with a default never does.
+/// The required fields, except those with a default, which are never missing.
 fn required_in(schema: &Value) -> impl Iterator<Item = &str> {
     let names = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
     names.filter(|name| schema["properties"][name].get("default").is_none())
@@ -217,7 +217,7 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
     limits
 }
 
-/// The type, where the API server names it: of a time, and of bytes, it only ever says that it is none.
+/// The type, if the API server reports it as such. For timestamps and bytes it only reports the format.
 fn type_of(schema: &Value) -> Option<String> {
     let is_told_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte"));
     let name = schema["type"].as_str().filter(|_| !is_told_as_format);
@@ -225,10 +225,10 @@ fn type_of(schema: &Value) -> Option<String> {
     name.or_else(either).map(str::to_owned)
 }
 
-/// What the API server calls the type of what is an integer or a text.
+/// The API server's name for the int-or-string type.
 const INT_OR_TEXT: &str = "integer,string";
 
-/// What a schema says by a keyword, itself or in an `allOf`, each value once.
+/// The distinct values of a keyword in a schema and its `allOf`.
 pub fn said<'a>(schema: &'a Value, keyword: &str) -> Vec<&'a Value> {
     let all_of = schema["allOf"].as_array().into_iter().flatten();
     let mut values: Vec<&Value> = Vec::new();
@@ -240,8 +240,8 @@ pub fn said<'a>(schema: &'a Value, keyword: &str) -> Vec<&'a Value> {
     values
 }
 
-/// The format, where it refuses more than the other limits do: a number beyond int32 is beyond a
-/// maximum as well, and one beyond int64 is not an integer to the API server.
+/// The format, if it rejects more than the other constraints do. A number beyond int32 also exceeds any maximum,
+/// and the API server does not treat one beyond int64 as an integer.
 fn format_of(schema: &Value) -> Option<&str> {
     let format = schema["format"].as_str()?;
     (format != "int64" && schema.get("maximum").is_none()).then_some(format)
@@ -256,14 +256,14 @@ fn unique_in(schema: &Value) -> Option<Vec<String>> {
     }
 }
 
-/// The CEL rules over a value that apply to a new object: those over `oldSelf` need an old one.
+/// The CEL rules that apply to a new object, which excludes transition rules (`oldSelf`).
 pub fn rules_of(schema: &Value) -> impl Iterator<Item = &Value> {
     let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
     rules.filter(|rule| !rule["rule"].as_str().unwrap().contains("oldSelf"))
 }
 
 impl Limit {
-    /// Whether a cause at the right path speaks of this limit.
+    /// Whether a cause at the right path reports this constraint.
     fn is_named_by(&self, cause: &Cause) -> bool {
         let says = |text: &str| cause.kind == "FieldValueInvalid" && cause.message.contains(text);
         let is = |kind: &str| cause.kind == kind;
@@ -285,7 +285,7 @@ impl Limit {
             Self::Unique(_) => is("FieldValueDuplicate"),
             Self::OneOf => says("one and only one schema"),
             Self::Rule(message) => {
-                // An API server names the value first.
+                // An API server puts the value before the message.
                 let said = cause.message.split(" evaluating rule: ").last().unwrap_or_default();
                 let after_value =
                     || said.strip_suffix(message.as_str()).is_some_and(|rest| rest.ends_with(": "));

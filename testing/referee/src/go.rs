@@ -1,4 +1,4 @@
-//! The Go side: upstream modules as folders, the referee as a program.
+//! The Go dependencies: upstream modules and the referee binary.
 
 use std::{
     fs,

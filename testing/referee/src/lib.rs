@@ -1,11 +1,10 @@
-//! The referee of admission: what the API server's own code says about an object, asked through
-//! the Go program in `testing/admission`, and the objects that are put before it.
+//! Differential tests of admission. The referee is the API server's own validation code, run through the Go program
+//! in `testing/admission`. This crate generates the objects that both it and portcullis-api validate.
 //!
-//! Read in this order: [`referee`] (asking), [`crd`] (what there is to break: every limit and rule
-//! of the CRDs), the three sources of objects, [`cases`] (hand-written tables), [`limits`]
-//! (generated from the schemas) and [`mutations`] (seeded), and [`coverage`], which says what was
-//! never broken. [`agreement`] compares answers with portcullis-api's; `tests/` asks the referee, and an API
-//! server too.
+//! Read in this order: [`referee`] (runs the Go program), [`crd`] (lists the CRDs' constraints), the three sources
+//! of objects, [`cases`] (hand-written tables), [`limits`] (generated from the schemas) and [`mutations`] (seeded),
+//! and [`coverage`], which reports untested constraints. [`agreement`] compares the verdicts with portcullis-api's.
+//! `tests/` runs them against the referee and against a real API server.
 #![forbid(unsafe_code)]
 #![allow(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! Objects generated from the schemas: for each structural limit, rich objects changed at the one
-//! place it is about. Several values are tried, since only some break nothing else.
+//! Objects generated from the schemas: for each structural constraint, a populated object with the constrained
+//! field changed. Several values are tried, because only some violate nothing else.
 
 use serde_json::{Map, Value, json};
 
@@ -9,20 +9,19 @@ use crate::{
     path::{self, Step},
 };
 
-/// How much the objects hold besides the place they are about.
+/// How much an object contains besides the field under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Size {
-    /// What the schema requires around the place, and scalars, so that judging is cheap. Where
-    /// rules ask for more, the claims do not hold.
+    /// Only required fields and scalars, which is fast to validate. The claim fails where CEL rules require more.
     Slim,
-    /// A whole rich object.
+    /// A fully populated object.
     Rich,
 }
 
-/// Places of one limit that are tried in rich objects.
+/// How many occurrences of one constraint are tried in populated objects.
 const PLACES: usize = 3;
 
-/// Objects on both sides of the structural limits that are wanted, by version and site.
+/// Objects on both sides of each structural constraint that `wanted` selects by version and site.
 pub fn trials(
     versions: &[Version],
     rich: &[Value],
@@ -54,8 +53,7 @@ fn bases(object: &Value, version: &Version, path: &str, size: Size) -> Vec<(Valu
     }
 }
 
-/// An object with the value at a place and no list or object around it that is not required, and
-/// the place in it.
+/// Removes all optional lists and objects except those on the path to `place`. Returns the object and the new path.
 fn slim(object: &Value, schema: &Value, place: &[Step]) -> (Value, Vec<Step>) {
     let mut slim = without_optional(object, schema, Some(place));
     slim["metadata"] = object["metadata"].clone();
@@ -103,7 +101,7 @@ fn around(object: &Value, place: &[Step], site: usize, limit: &Limit) -> Vec<(Cl
     breaks.chain(keeps).collect()
 }
 
-/// Values that break a limit, and values just inside it.
+/// Values that violate a constraint, and values just within it.
 fn values(value: &Value, limit: &Limit) -> (Vec<Value>, Vec<Value>) {
     match limit {
         Limit::Type(name) => (of_another_type(name), Vec::new()),
@@ -122,7 +120,7 @@ fn values(value: &Value, limit: &Limit) -> (Vec<Value>, Vec<Value>) {
         }
         Limit::Pattern => (near_misses(value.as_str().unwrap()), Vec::new()),
         Limit::MinLength(min) => (texts(value, *min - 1), texts(value, *min)),
-        // Length is looked at first, so that whatever is too long breaks nothing else.
+        // Length is checked first, so a string that is too long violates nothing else.
         Limit::MaxLength(max) => (texts(value, *max + 1).into_iter().take(2).collect(), texts(value, *max)),
         Limit::MinItems(min) => (lists(value, *min - 1), lists(value, *min)),
         Limit::MaxItems(max) => (lists(value, *max + 1), lists(value, *max)),
@@ -147,7 +145,7 @@ fn another(value: &Value) -> Value {
     }
 }
 
-/// Texts that a pattern may refuse, most of them one character away from one it takes.
+/// Strings that a pattern may reject, most of them one character away from a valid one.
 fn near_misses(text: &str) -> Vec<Value> {
     let changed = [
         format!("{text}!"),
@@ -174,7 +172,7 @@ fn near_misses(text: &str) -> Vec<Value> {
     changed.into_iter().map(Value::from).collect()
 }
 
-/// Texts of so many characters that resemble one that is allowed.
+/// Strings of `length` characters that resemble a valid one.
 fn texts(value: &Value, length: u64) -> Vec<Value> {
     let length = usize::try_from(length).unwrap();
     let text = value.as_str().unwrap();
@@ -198,8 +196,8 @@ fn texts(value: &Value, length: u64) -> Vec<Value> {
     made.into_iter().flatten().map(Value::from).collect()
 }
 
-/// Lists of so many entries that resemble the first of one that is allowed, each list alike in
-/// another way: what must differ between entries varies from list to list.
+/// Lists of `length` entries derived from the first entry of a valid list. Each varies different fields, because
+/// lists differ in what must be unique.
 fn lists(value: &Value, length: u64) -> Vec<Value> {
     let length = usize::try_from(length).unwrap();
     let Some(first) = value.as_array().and_then(|list| list.first()) else { return Vec::new() };
@@ -231,7 +229,7 @@ fn varied(entry: &Value, fields: &[&str], number: usize) -> Value {
     }
 }
 
-/// Lists whose last entry repeats the first, wholly or in its keys alone.
+/// Lists whose last entry duplicates the first, entirely or only in its keys.
 fn repeated(value: &Value, keys: &[String]) -> Vec<Value> {
     let list = value.as_array().unwrap();
     let again = |entry: Value| Value::from([list.as_slice(), &[entry]].concat());

@@ -1,4 +1,4 @@
-//! Seeded mutations of manifests that others wrote: the module's examples and the suite's.
+//! Seeded mutations of upstream manifests: the modules' examples and those of the conformance suite.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::{
     path::{self, Step},
 };
 
-/// The objects of the modules' examples and of the conformance suite that a version of the CRDs
-/// serves, as pairs of file name and object. Those without a namespace are in `default`, as for kubectl.
+/// The objects in those manifests that have a served CRD version, each with its file name. Like kubectl, this puts
+/// objects without a namespace in `default`.
 pub fn seeds(referee: &Referee, versions: &[Version]) -> Vec<(String, Value)> {
     let modules = [go::GATEWAY_API, go::ENVOY_GATEWAY].into_iter();
     let examples = modules.map(|module| module.folder().unwrap().join("examples"));
@@ -42,10 +42,10 @@ fn version_of(object: &Value, versions: &[Version]) -> Option<usize> {
 /// Mutations of each manifest.
 const MUTATIONS: usize = 12;
 
-/// Where the mutations begin; `PORTCULLIS_SEED` sets another.
+/// The random seed. `PORTCULLIS_SEED` overrides it.
 const SEED: u64 = 20_260_101;
 
-/// The seeds as they are, and mutations of every one.
+/// The unchanged seed objects, and mutations of each.
 pub fn trials(versions: &[Version], rich: &[Value], seeds: &[(String, Value)]) -> Vec<Trial> {
     let seed = std::env::var("PORTCULLIS_SEED").map_or(SEED, |seed| seed.parse().unwrap());
     println!("seed {seed}");
@@ -69,7 +69,7 @@ pub fn trials(versions: &[Version], rich: &[Value], seeds: &[(String, Value)]) -
     trials
 }
 
-/// Values that rich objects have at each property of a version.
+/// The values that the populated objects have at each property of a version.
 struct Grafts(BTreeMap<String, Vec<Value>>);
 
 impl Grafts {
@@ -86,7 +86,7 @@ impl Grafts {
         Self(grafts)
     }
 
-    /// A value for a place, of another object or of another field.
+    /// A value for a property, taken from another object or another field.
     fn pick(&self, property: &str, random: &mut Random) -> Option<&Value> {
         let exact = self.0.get(property).filter(|_| random.below(4) > 0);
         let values = exact.or_else(|| self.0.values().nth(random.below(self.0.len())))?;
@@ -230,7 +230,7 @@ fn misspell(object: &mut Value, place: &[Step], random: &mut Random) {
 struct Random(u64);
 
 impl Random {
-    /// A number below `end`; 0 when `end` is.
+    /// A number below `end`, or 0 if `end` is 0.
     fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;

@@ -38,7 +38,7 @@ pub fn get_mut<'a>(value: &'a mut Value, steps: &[Step]) -> Option<&'a mut Value
     })
 }
 
-/// The same object with another value at a path; missing parents appear.
+/// A copy of the object with `new` at a path. Missing parents are created.
 #[must_use]
 pub fn with(object: &Value, steps: &[Step], new: Value) -> Value {
     let mut object = object.clone();
@@ -70,7 +70,7 @@ fn place<'a>(mut value: &'a mut Value, steps: &[Step]) -> &'a mut Value {
     value
 }
 
-/// The same object without the value at a path.
+/// A copy of the object without the value at a path.
 #[must_use]
 pub fn without(object: &Value, steps: &[Step]) -> Value {
     let mut object = object.clone();
@@ -87,7 +87,7 @@ pub fn without(object: &Value, steps: &[Step]) -> Value {
     object
 }
 
-/// Every place of an object that a schema path such as `spec.rules[].name` means; `{}` is any key.
+/// Every path in an object that matches a schema path such as `spec.rules[].name`. `{}` matches any key.
 pub fn instances(object: &Value, schema_path: &str) -> Vec<Vec<Step>> {
     let mut found = vec![Vec::new()];
     for part in
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_path_means_every_place_it_fits() {
+    fn a_schema_path_matches_every_instance() {
         let object = json!({"rules": [{"a": 1}, {}, {"a": {"k.x/y": 2}}]});
         let places = instances(&object, "rules[].a");
         assert_eq!(places, [parse("rules[0].a"), parse("rules[2].a")]);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_set_where_nothing_was() {
+    fn setting_a_value_creates_missing_parents() {
         let object = with(&json!({}), &parse("a[1].b"), json!(1));
         assert_eq!(object, json!({"a": [null, {"b": 1}]}));
         assert_eq!(without(&object, &parse("a[0]")), json!({"a": [{"b": 1}]}));

@@ -1,4 +1,4 @@
-//! Asking the referee: objects in, verdicts out; YAML in, documents out.
+//! Runs the referee to validate objects and to parse YAML files.
 
 use std::{
     collections::HashMap,
@@ -13,29 +13,29 @@ use serde_json::Value;
 
 use crate::go;
 
-/// The Go program in `testing/admission` and the CRDs it judges by.
+/// The Go program in `testing/admission` and the CRDs that it validates against.
 #[derive(Debug)]
 pub struct Referee {
     program: PathBuf,
     crds: Vec<PathBuf>,
 }
 
-/// What the API server says to an object.
+/// The API server's validation result for an object.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Verdict {
-    /// Whether it takes the object.
+    /// Whether the object is accepted.
     pub allowed: bool,
-    /// Why it does not.
+    /// The reasons for a rejection.
     pub causes: Vec<Cause>,
-    /// The object with its defaults, without what is unknown.
+    /// The object with defaults applied and unknown fields pruned.
     #[serde(default)]
     pub defaulted: Value,
-    /// The paths of what is unknown.
+    /// The paths of the unknown fields.
     pub unknown_fields: Vec<String>,
 }
 
-/// One reason to refuse an object.
+/// One reason for rejecting an object.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 pub struct Cause {
     /// The field, such as `spec.rules[0].name`.
@@ -43,16 +43,16 @@ pub struct Cause {
     /// The API server's kind of error, such as `FieldValueRequired`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// What it says.
+    /// The error message.
     pub message: String,
 }
 
 /// One YAML document of a file, as kubectl reads it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Document {
-    /// The file it stands in.
+    /// The file that contains it.
     pub file: PathBuf,
-    /// What it holds; null where it is no YAML.
+    /// The content, or null if it is not valid YAML.
     #[serde(default)]
     pub object: Value,
 }
@@ -72,7 +72,8 @@ const KINDS: [&str; 10] = [
 ];
 
 impl Referee {
-    /// The referee over the CRDs of both channels' fields, or nothing where there is no Go.
+    /// The referee with the experimental channel's CRDs, which include all standard fields. `None` if Go is not
+    /// installed.
     pub fn find() -> Option<Self> {
         if !go::is_usable() {
             return None;
@@ -87,12 +88,12 @@ impl Referee {
         Some(Self { program: go::build_referee(), crds })
     }
 
-    /// The files it judges by.
+    /// The CRD files.
     pub fn crds(&self) -> &[PathBuf] {
         &self.crds
     }
 
-    /// The verdict on each object, in order. Equal objects are judged once.
+    /// The verdict on each object, in order. Equal objects are validated once.
     pub fn judge<'a>(&self, objects: impl IntoIterator<Item = &'a Value>) -> Vec<Verdict> {
         let mut distinct = Vec::new();
         let mut known = HashMap::new();
@@ -142,7 +143,7 @@ impl Referee {
         verdicts
     }
 
-    /// The documents of YAML files, in order; a document that is no YAML is null.
+    /// The documents of YAML files, in order. An invalid document is null.
     pub fn read<P: AsRef<Path>>(&self, files: &[P]) -> Vec<Document> {
         let mut command = Command::new(&self.program);
         command.arg("read").args(files.iter().map(AsRef::as_ref)).stderr(Stdio::inherit());

@@ -1,4 +1,4 @@
-//! A backend that says which one it is.
+//! A backend that identifies itself in its response.
 
 use std::{
     io::{self, Read, Write},
@@ -8,21 +8,21 @@ use std::{
 
 use crate::Error;
 
-/// Answers every request with one letter, on a free port, as long as this process lives.
+/// Responds to every request with one letter, on a free port, until this process exits.
 pub(super) fn serve(address: Ipv4Addr, letter: u8) -> Result<SocketAddrV4, Error> {
     let failed = |error| Error::Measurement(format!("a backend at {address}: {error}"));
     let listener = TcpListener::bind((address, 0)).map_err(failed)?;
     let port = listener.local_addr().as_ref().map(SocketAddr::port).unwrap_or_default();
     thread::spawn(move || {
         for connection in listener.incoming().flatten() {
-            // A connection that fails is the proxy's to replace.
+            // The proxy replaces a failed connection.
             thread::spawn(move || answer(connection, letter));
         }
     });
     Ok(SocketAddrV4::new(address, port))
 }
 
-/// Answers requests without bodies, one after the other.
+/// Serves consecutive requests without bodies.
 fn answer(mut connection: TcpStream, letter: u8) -> io::Result<()> {
     connection.set_nodelay(true)?;
     let answer = [b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n".as_slice(), &[letter]].concat();

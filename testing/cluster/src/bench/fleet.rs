@@ -1,4 +1,4 @@
-//! The fleet that serves, where the controller does not.
+//! The proxy fleet, for benchmarks in which the controller does not serve traffic itself.
 
 use std::net::Ipv4Addr;
 
@@ -12,11 +12,11 @@ use crate::{
     programs,
 };
 
-/// Proxies of the fleet.
+/// The number of replicas.
 const PROXIES: u8 = 3;
 
-/// Where pods tell their metrics.
-const OBSERVED: u16 = 19_001;
+/// The pods' metrics port.
+const METRICS_PORT: u16 = 19_001;
 
 /// A label of the fleet's pods.
 const LABEL: &str = "portcullis.dev/fleet";
@@ -27,7 +27,7 @@ impl Stage {
         install_brief_fleets(&self.cluster, self.engine, &settings())
     }
 
-    /// Waits until all of the Gateway's proxies serve.
+    /// Waits until all of the Gateway's proxies are ready.
     pub(super) fn await_fleet(&self) -> Result<(), Error> {
         if self.engine.fleets().is_none() {
             return Ok(());
@@ -36,10 +36,10 @@ impl Stage {
         self.cluster.wait(&[&deployment], &format!("jsonpath={{.status.readyReplicas}}={PROXIES}"))
     }
 
-    /// What the proxies of the fleet have received from the controller so far, in bytes; nothing where the controller serves.
+    /// The bytes that each proxy has received from the controller so far. Empty in embedded mode.
     ///
     /// # Errors
-    /// When a proxy does not tell.
+    /// If a proxy does not report the metric.
     pub async fn received(&self) -> Result<Vec<u64>, Error> {
         let pods: Api<Pod> = Api::default_namespaced(self.cluster.client().await?);
         let pods = pods.list(&ListParams::default().labels(LABEL)).await?;
@@ -49,9 +49,9 @@ impl Stage {
     }
 
     fn received_by(&self, pod: Ipv4Addr) -> Result<u64, Error> {
-        let mut ask = self.cluster.network().command("curl");
-        ask.args(["--silent", "--show-error", "--fail", &format!("http://{pod}:{OBSERVED}/metrics")]);
-        let metrics = programs::output(&mut ask)?;
+        let mut send = self.cluster.network().command("curl");
+        send.args(["--silent", "--show-error", "--fail", &format!("http://{pod}:{METRICS_PORT}/metrics")]);
+        let metrics = programs::output(&mut send)?;
         let wanted = received_metric(self.engine);
         let value = metrics
             .lines()
@@ -60,7 +60,7 @@ impl Stage {
     }
 }
 
-/// The metric of what a proxy has received, in bytes: Envoy counts those of its connections, ours those of messages.
+/// The metric for received bytes. Envoy counts bytes on the connection; the native proxy counts message bytes.
 fn received_metric(engine: Engine) -> &'static str {
     match engine {
         Engine::Envoy => {

@@ -1,9 +1,9 @@
-//! Routes, endpoints, certificates and listeners that change one after the other, under clients that ask all the time; half
-//! way the controller is killed and another takes its place. Beside all that is good stands a certificate that Envoy refuses.
+//! Changes routes, endpoints, certificates and listeners in turn under continuous traffic. Halfway through, the
+//! controller is killed and replaced. One listener has a certificate that Envoy rejects.
 
 mod certificates;
+mod clients;
 mod site;
-mod visitors;
 
 use std::time::{Duration, Instant};
 
@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 use super::Stage;
 use crate::Error;
+use clients::Clients;
 use site::Site;
-use visitors::Visitors;
 
 /// The pause between two changes.
 const PERIOD: Duration = Duration::from_millis(20);
@@ -20,24 +20,24 @@ const PERIOD: Duration = Duration::from_millis(20);
 /// How long after the last change all proxies may take to serve it.
 const SETTLED: Duration = Duration::from_secs(30);
 
-/// What was measured.
+/// The results.
 #[derive(Clone, Debug)]
 pub struct Figures {
-    /// Requests that were answered as they should be.
+    /// The number of successful requests.
     pub right: u64,
-    /// What was answered otherwise.
+    /// A description of each failed request.
     pub wrong: Vec<String>,
-    /// From the last change until every one of the proxies served it.
+    /// The time from the last change until every proxy served it.
     pub settled: Duration,
 }
 
-/// Makes so many changes under load.
+/// Makes `changes` changes under load.
 ///
 /// # Errors
-/// When the API server refuses one, or the last are never served.
+/// If the API server rejects a change, or the last changes are never served.
 pub async fn measure(stage: &mut Stage, changes: usize) -> Result<Figures, Error> {
     let mut site = Site::build(stage).await?;
-    let visitors = Visitors::start(stage.address, site.authority())?;
+    let clients = Clients::start(stage.address, site.authority())?;
     for change in 0..changes {
         if change == changes / 2 {
             stage.replace_controller()?;
@@ -48,7 +48,7 @@ pub async fn measure(stage: &mut Stage, changes: usize) -> Result<Figures, Error
     let changed = Instant::now();
     site.await_newest(stage.address, SETTLED).await?;
     let settled = changed.elapsed();
-    let (right, wrong) = visitors.end().await;
+    let (right, wrong) = clients.end().await;
     Ok(Figures { right, wrong, settled })
 }
 

@@ -1,4 +1,4 @@
-//! The objects that are served.
+//! The benchmark's Kubernetes objects.
 
 use std::net::SocketAddrV4;
 
@@ -13,7 +13,7 @@ use crate::{Error, controller::CLASS};
 /// The Gateway's name.
 pub(super) const GATEWAY: &str = "bench";
 
-/// A kind of which objects are made.
+/// The kinds that the benchmark creates.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Kind {
     Gateway,
@@ -35,7 +35,7 @@ impl Kind {
         ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind))
     }
 
-    /// An object of this kind, from all but its type.
+    /// Adds `apiVersion` and `kind` to an object.
     pub(super) fn object(self, mut object: Value) -> Result<DynamicObject, Error> {
         let resource = self.resource();
         if let Some(fields) = object.as_object_mut() {
@@ -46,12 +46,12 @@ impl Kind {
     }
 }
 
-/// The name of a route, its Service and its endpoints; its host is under [`host`].
+/// The name of a route, its Service and its EndpointSlice. [`host`] gives its hostname.
 pub(super) fn name(number: usize) -> String {
     format!("route-{number}")
 }
 
-/// The host that a route of this name takes.
+/// The hostname of the route with this name.
 pub(super) fn host(name: &str) -> String {
     format!("{name}.example.test")
 }
@@ -63,7 +63,7 @@ pub(super) fn gateway(class: &str) -> Value {
     })
 }
 
-/// The listener of everything that has no TLS.
+/// The plaintext listener.
 pub(super) fn http_listener() -> Value {
     json!({"name": "http", "port": 80, "protocol": "HTTP"})
 }
@@ -82,7 +82,7 @@ pub(super) fn certificate(name: &str) -> Result<Value, Error> {
     Ok(json!({"metadata": {"name": name}, "type": "kubernetes.io/tls", "stringData": data}))
 }
 
-/// A route that leads to a Service.
+/// A route to a Service.
 pub(super) fn route(name: &str, service: &str) -> Value {
     json!({
         "metadata": {"name": name},
@@ -95,7 +95,7 @@ pub(super) fn rules(service: &str) -> Value {
     json!([{"backendRefs": [{"name": service, "port": 80}]}])
 }
 
-/// A Service whose endpoints are made by hand; without an address, which takes the API server long to allot.
+/// A Service without a selector. It is headless, because the API server is slow to allocate cluster IPs.
 pub(super) fn service(name: &str) -> Value {
     let ports = json!([{"name": "http", "port": 80}]);
     json!({"metadata": {"name": name}, "spec": {"clusterIP": "None", "ports": ports}})

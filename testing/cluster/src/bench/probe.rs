@@ -1,4 +1,4 @@
-//! A client that asks all the time which backend a host leads to, over one connection.
+//! A client that continuously checks, over one connection, which backend a host is routed to.
 
 use std::{
     io::{self, Read, Write},
@@ -13,30 +13,30 @@ use std::{
 
 use tokio::sync::mpsc;
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The request timeout.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pause between two requests. Without one the client, the proxy and the backend keep a core busy, and what is measured is
-/// how long the others wait for the second. It adds to the times that are seen.
+/// The pause between two requests, which adds to the measured times. Without it the client, proxy and backend would
+/// keep one core busy, and the benchmark would measure contention for the other.
 const PAUSE: Duration = Duration::from_micros(500);
 
-/// What is answered.
+/// The result of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum Observation {
     /// A backend's letter.
     Letter(u8),
-    /// Something else, or nothing.
+    /// Another response, or an error.
     Wrong(String),
 }
 
-/// An answer that differs from the one before.
+/// A result that differs from the previous one.
 #[derive(Debug)]
 pub(super) struct Change {
-    pub(super) said: Said,
+    pub(super) observation: Observation,
     pub(super) at: Instant,
 }
 
-/// The client; it ends with this value.
+/// The client. It stops when dropped.
 #[derive(Debug)]
 pub(super) struct Probe {
     ends: Arc<AtomicBool>,
@@ -49,7 +49,7 @@ impl Probe {
     pub(super) fn start(address: SocketAddrV4, host: &str) -> Self {
         let (changed, changes) = mpsc::unbounded_channel();
         let (ends, answers) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let mut asking = Asking {
+        let mut client = ProbeClient {
             address,
             request: format!("GET / HTTP/1.1\r\nhost: {host}\r\n\r\n").into_bytes(),
             connection: None,
@@ -58,12 +58,12 @@ impl Probe {
         let thread = thread::spawn(move || {
             let mut last = None;
             while !until.load(Ordering::Relaxed) {
-                let said = asking.ask().unwrap_or_else(|error| Said::Wrong(error.to_string()));
+                let observation = client.send().unwrap_or_else(|error| Observation::Wrong(error.to_string()));
                 counter.fetch_add(1, Ordering::Relaxed);
-                if last.as_ref() != Some(&said) {
-                    last = Some(said.clone());
-                    // Nobody listens any more when the measurement has ended.
-                    let _ = changed.send(Change { said, at: Instant::now() });
+                if last.as_ref() != Some(&observation) {
+                    last = Some(observation.clone());
+                    // The receiver is gone once the measurement has ended.
+                    let _ = changed.send(Change { observation, at: Instant::now() });
                 }
                 thread::sleep(PAUSE);
             }
@@ -71,7 +71,7 @@ impl Probe {
         Self { ends, answers, thread: Some(thread), changes }
     }
 
-    /// How many answers there were.
+    /// The number of requests completed.
     pub(super) fn answers(&self) -> u64 {
         self.answers.load(Ordering::Relaxed)
     }
@@ -87,14 +87,14 @@ impl Drop for Probe {
     }
 }
 
-struct Asking {
+struct ProbeClient {
     address: SocketAddrV4,
     request: Vec<u8>,
     connection: Option<TcpStream>,
 }
 
-impl Asking {
-    fn ask(&mut self) -> io::Result<Said> {
+impl ProbeClient {
+    fn send(&mut self) -> io::Result<Observation> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect()?,
@@ -105,15 +105,15 @@ impl Asking {
             let read = connection.read(&mut piece)?;
             answer.extend_from_slice(piece.get(..read).unwrap_or_default());
             match answer.as_slice() {
-                _ if read == 0 => return Ok(Said::Wrong("the connection ended".to_owned())),
+                _ if read == 0 => return Ok(Observation::Wrong("the connection ended".to_owned())),
                 whole if !whole.starts_with(b"HTTP/1.1 200 ") => {
                     let line = whole.split(|byte| *byte == b'\r').next().unwrap_or_default();
-                    return Ok(Said::Wrong(String::from_utf8_lossy(line).into_owned()));
+                    return Ok(Observation::Wrong(String::from_utf8_lossy(line).into_owned()));
                 }
                 [head @ .., letter] if head.ends_with(b"\r\n\r\n") => {
-                    let said = Said::Letter(*letter);
+                    let observation = Observation::Letter(*letter);
                     self.connection = Some(connection);
-                    return Ok(said);
+                    return Ok(observation);
                 }
                 _ => {}
             }
@@ -121,9 +121,9 @@ impl Asking {
     }
 
     fn connect(&self) -> io::Result<TcpStream> {
-        let connection = TcpStream::connect_timeout(&self.address.into(), PATIENCE)?;
+        let connection = TcpStream::connect_timeout(&self.address.into(), TIMEOUT)?;
         connection.set_nodelay(true)?;
-        connection.set_read_timeout(Some(PATIENCE))?;
+        connection.set_read_timeout(Some(TIMEOUT))?;
         Ok(connection)
     }
 }

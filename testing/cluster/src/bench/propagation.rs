@@ -1,4 +1,4 @@
-//! From the API server's acknowledgement of a change to the first right answer.
+//! The time from the API server's acknowledgement of a change to the first correct response.
 
 use std::time::{Duration, Instant};
 
@@ -12,33 +12,34 @@ use tokio::time::{sleep, timeout};
 use super::{
     Stage,
     objects::{self, Kind},
-    probe::{Probe, Said},
+    probe::{Observation, Probe},
 };
 use crate::Error;
 
-/// How long a change is waited for; one that takes longer is lost.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// A change that takes longer than this counts as lost.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long answers are watched after the first right one, before the next change.
+/// How long responses are checked after the first correct one, before the next change.
 const REST: Duration = Duration::from_millis(20);
 
 /// Which object changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// An HTTPRoute, which leads to one Service or another.
+    /// An HTTPRoute that alternates between two Services.
     Route,
-    /// The EndpointSlice of a Service, whose port is one or another.
+    /// An EndpointSlice that alternates between two ports.
     Endpoints,
 }
 
-/// What was measured.
+/// The results.
 #[derive(Clone, Debug)]
 pub struct Figures {
-    /// From the acknowledgement to the first right answer, shortest first; nothing where the answer came earlier.
+    /// The time from each acknowledgement to the first correct response, in ascending order. Zero if the response
+    /// came first.
     pub times: Vec<Duration>,
-    /// How many answers were checked.
+    /// The number of responses checked.
     pub answers: u64,
-    /// Answers, or turns of answers, that were not right at their time.
+    /// The responses that were wrong for their time.
     pub wrong: Vec<String>,
 }
 
@@ -50,7 +51,7 @@ impl Figures {
         self.times.iter().sum::<Duration>() / count
     }
 
-    /// The time that this share (0 to 100) of all changes does not exceed.
+    /// The time at a percentile from 0 to 100.
     #[must_use]
     pub fn percentile(&self, share: usize) -> Duration {
         let last = self.times.len().saturating_sub(1);
@@ -58,11 +59,11 @@ impl Figures {
     }
 }
 
-/// Changes an object so many times, back and forth, under a client that asks all the time. Every answer is the old
-/// one until the first new one, and from then on the new one.
+/// Toggles an object `changes` times under continuous requests. Every response must come from the old backend until
+/// the first one from the new backend, and from the new one after that.
 ///
 /// # Errors
-/// When the API server refuses, or a change never comes.
+/// If the API server rejects a change, or a change is never served.
 pub async fn measure(stage: &Stage, subject: Subject, changes: usize) -> Result<Figures, Error> {
     let mut toggle = Toggle::begin(stage, subject).await?;
     let mut figures = Figures { times: Vec::with_capacity(changes), answers: 0, wrong: Vec::new() };
@@ -76,11 +77,11 @@ pub async fn measure(stage: &Stage, subject: Subject, changes: usize) -> Result<
         figures.times.push(seen.saturating_duration_since(acknowledged));
         sleep(REST).await;
         while let Ok(turn) = toggle.probe.changes.try_recv() {
-            figures.wrong.push(format!("after change {change}: {:?}", turn.said));
+            figures.wrong.push(format!("after change {change}: {:?}", turn.observation));
         }
     }
     if changes % 2 == 1 {
-        toggle.patch(0).await?; // it may be measured again
+        toggle.patch(0).await?; // restores the initial state for another measurement
         toggle.until(b'0', &mut figures.wrong).await?;
     }
     figures.answers = toggle.probe.answers();
@@ -88,11 +89,11 @@ pub async fn measure(stage: &Stage, subject: Subject, changes: usize) -> Result<
     Ok(figures)
 }
 
-/// The object that changes, and the client that sees it.
+/// The object that changes, and the client that observes it.
 struct Toggle {
     api: Api<DynamicObject>,
     name: &'static str,
-    /// What makes the client see each backend.
+    /// The patch that selects each backend.
     sides: [Value; 2],
     probe: Probe,
 }
@@ -133,18 +134,18 @@ impl Toggle {
             .map_err(Error::from)
     }
 
-    /// Waits for this letter; every other turn on the way is wrong.
+    /// Waits for this letter, recording every other result as wrong.
     async fn until(&mut self, letter: u8, wrong: &mut Vec<String>) -> Result<Instant, Error> {
         let awaited = async {
             while let Some(turn) = self.probe.changes.recv().await {
-                if turn.said == Said::Letter(letter) {
+                if turn.observation == Observation::Letter(letter) {
                     return Some(turn.at);
                 }
-                wrong.push(format!("instead of {}: {:?}", char::from(letter), turn.said));
+                wrong.push(format!("instead of {}: {:?}", char::from(letter), turn.observation));
             }
             None
         };
         let never = || Error::Measurement(format!("no answer is ever {}", char::from(letter)));
-        timeout(PATIENCE, awaited).await.ok().flatten().ok_or_else(never)
+        timeout(TIMEOUT, awaited).await.ok().flatten().ok_or_else(never)
     }
 }

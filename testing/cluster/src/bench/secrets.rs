@@ -1,4 +1,4 @@
-//! The memory that Secrets cost which nothing names, beside one that a Gateway does.
+//! The controller's memory use for Secrets that nothing references, with one Secret that a Gateway does reference.
 
 use std::time::Duration;
 
@@ -12,27 +12,27 @@ use super::{
 };
 use crate::Error;
 
-/// 10 KiB of a Secret's data, in base64: 3 bytes are 4 letters.
+/// The number of 4-character base64 groups that encode 10 KiB.
 const LETTERS: usize = 10 * 1024 / 3;
 
 /// How long the controller is left alone before its memory is read.
 const REST: Duration = Duration::from_secs(3);
 
-/// What was measured, in bytes of the controller's resident memory.
+/// The controller's resident memory, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Figures {
     /// Before the Secrets.
     pub before: u64,
-    /// After they were made.
+    /// After the Secrets were created.
     pub after: u64,
-    /// After the controller was started again, beside them.
+    /// After the controller was restarted with the Secrets present.
     pub restarted: u64,
 }
 
-/// Reads the controller's memory, makes so many Secrets of 10 KiB, and reads it again.
+/// Reads the controller's memory before and after creating `secrets` Secrets of 10 KiB each.
 ///
 /// # Errors
-/// When the API server refuses, or the controller does not start again.
+/// If the API server rejects a request, or the controller does not restart.
 pub async fn measure(stage: &mut Stage, secrets: usize) -> Result<Figures, Error> {
     let named = objects::certificate("served")?;
     stage.create(Kind::Secret, [named]).await?;
@@ -43,17 +43,17 @@ pub async fn measure(stage: &mut Stage, secrets: usize) -> Result<Figures, Error
     let secret =
         |number: usize| json!({"metadata": {"name": format!("unrelated-{number}")}, "data": {"key": data}});
     stage.create(Kind::Secret, (0..secrets).map(secret)).await?;
-    stage.await_attention("later").await?;
+    stage.await_new_route("later").await?;
     let after = stage.resident_memory().await?;
     stage.restart_controller().await?;
-    stage.await_attention("latest").await?;
+    stage.await_new_route("latest").await?;
     let restarted = stage.resident_memory().await?;
     Ok(Figures { before, after, restarted })
 }
 
 impl Stage {
-    /// Waits until the controller has seen to a route that is made now.
-    async fn await_attention(&self, route: &str) -> Result<(), Error> {
+    /// Creates a route and waits until the controller has written its status.
+    async fn await_new_route(&self, route: &str) -> Result<(), Error> {
         self.create(Kind::HttpRoute, [objects::route(route, &objects::name(0))]).await?;
         settling::all_settled(self, READY).await
     }

@@ -1,4 +1,4 @@
-//! From many changed routes to their statuses.
+//! The time until many changed routes have their status.
 
 use std::{
     collections::HashMap,
@@ -15,12 +15,12 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{
-    AT_ONCE, Stage,
+    CONCURRENCY, Stage,
     objects::{self, Kind},
 };
 use crate::Error;
 
-/// What was measured, from the first change.
+/// The results, measured from the first change.
 #[derive(Clone, Copy, Debug)]
 pub struct Figures {
     /// Until the API server had acknowledged the last change.
@@ -29,10 +29,10 @@ pub struct Figures {
     pub settled: Duration,
 }
 
-/// Changes so many of the stage's routes, as fast as the API server takes it, and waits for all statuses.
+/// Changes `routes` routes as fast as the API server allows, and waits for all statuses.
 ///
 /// # Errors
-/// When the API server refuses, or statuses do not come.
+/// If the API server rejects a change, or the statuses do not appear.
 pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
     let api = stage.api(Kind::HttpRoute).await?;
     let begun = Instant::now();
@@ -43,14 +43,14 @@ pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
         let patch = json!({"spec": {"rules": rule}});
         async move { api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop) }
     };
-    stream::iter(0..routes).map(change).buffer_unordered(AT_ONCE).try_collect::<()>().await?;
+    stream::iter(0..routes).map(change).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
     let changed = begun.elapsed();
     all_settled(stage, super::READY).await?;
     Ok(Figures { changed, settled: begun.elapsed() })
 }
 
-/// Waits until every route has a status of its generation.
-pub(super) async fn all_settled(stage: &Stage, patience: Duration) -> Result<(), Error> {
+/// Waits until every route has a status for its current generation.
+pub(super) async fn all_settled(stage: &Stage, limit: Duration) -> Result<(), Error> {
     let mut open: HashMap<String, bool> = HashMap::new();
     let mut events =
         watcher(stage.api(Kind::HttpRoute).await?, watcher::Config::default()).default_backoff().boxed();
@@ -62,7 +62,7 @@ pub(super) async fn all_settled(stage: &Stage, patience: Duration) -> Result<(),
                     open.insert(route.name_any(), is_open(&route));
                 }
                 Ok(watcher::Event::InitDone) => is_whole = true,
-                // The watch is begun again.
+                // The watcher restarts itself.
                 Ok(_) | Err(_) => {}
             }
             if is_whole && !open.values().any(|is_open| *is_open) {
@@ -70,9 +70,9 @@ pub(super) async fn all_settled(stage: &Stage, patience: Duration) -> Result<(),
             }
         }
     };
-    let settled = timeout(patience, settled).await;
+    let settled = timeout(limit, settled).await;
     let left = open.values().filter(|is_open| **is_open).count();
-    settled.map_err(|_| Error::Measurement(format!("{left} routes have no status after {patience:?}")))
+    settled.map_err(|_| Error::Measurement(format!("{left} routes have no status after {limit:?}")))
 }
 
 fn is_open(route: &DynamicObject) -> bool {

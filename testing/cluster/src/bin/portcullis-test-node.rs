@@ -1,4 +1,4 @@
-//! A node that runs pods as processes of this machine, for a cluster that tests.
+//! A kubelet substitute for test clusters that runs pods as local processes.
 #![forbid(unsafe_code)]
 
 use std::process::ExitCode;
@@ -11,7 +11,7 @@ fn main() -> ExitCode {
     let options = Options::parse();
     let filter = EnvFilter::try_from_env("PORTCULLIS_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
-    // One thread: a process dies with the thread that started it where it is told to die with its parent.
+    // Single-threaded, because the parent-death signal is sent when the spawning thread exits.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = match runtime {
         Ok(runtime) => runtime.block_on(node::run(options)).map_err(|error| error.to_string()),

@@ -29,11 +29,11 @@ pub(crate) const NODE: &str = "node";
 /// How long a component may take to be ready; on an idle machine none takes more than 5 s.
 const READY: Duration = Duration::from_secs(120);
 
-/// How often a component is asked whether it is ready.
-const ASK: Duration = Duration::from_millis(50);
+/// The interval between readiness checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What is written to the log `audit`: every request of a ServiceAccount, and whether it was allowed, so that
-/// rights and their use can be compared.
+/// The audit policy: log every request by a ServiceAccount and whether it was allowed, so that granted and used
+/// permissions can be compared.
 const AUDIT: &str = "apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
@@ -43,10 +43,10 @@ rules:
 ";
 
 impl Cluster {
-    /// Starts a cluster and returns once its node takes pods. What is not built yet is built.
+    /// Starts a cluster and waits until its node can run pods. Builds any missing binaries first.
     ///
     /// # Errors
-    /// When the machine does not let us, a cluster of this name runs, or a component does not get ready.
+    /// If privileges are missing, a cluster with this name is running, or a component does not become ready.
     pub async fn start(options: Options) -> Result<Self, Error> {
         privileges::require()?;
         let program = control_plane::program()?;
@@ -59,7 +59,7 @@ impl Cluster {
             name: options.name,
             program,
             components: Vec::new(),
-            ends_with_us: true,
+            remove_on_drop: true,
         };
         cluster.write_files(&images(&echo_basic, &programs(&cluster.folder)?))?;
         cluster.start_part(ETCD, control_plane::etcd(&cluster.folder))?;
@@ -88,7 +88,7 @@ impl Cluster {
         kubeconfig::write(&self.kubeconfig(), server, &self.folder.join("ca.crt"), &token)
     }
 
-    /// Starts kube-apiserver, with more arguments than its usual ones, and waits until it is ready.
+    /// Starts kube-apiserver with additional arguments and waits until it is ready.
     pub(super) async fn start_apiserver(&mut self, more: &[&str]) -> Result<(), Error> {
         let mut arguments = control_plane::apiserver(&self.folder, self.network);
         arguments.extend(more.iter().map(|&argument| argument.to_owned()));
@@ -96,7 +96,7 @@ impl Cluster {
         let client = self.client().await?;
         self.ready(API_SERVER, async {
             while !is_ready(&client).await {
-                sleep(ASK).await;
+                sleep(POLL_INTERVAL).await;
             }
         })
         .await
@@ -113,7 +113,7 @@ impl Cluster {
         self.run(NODE, &mut command)
     }
 
-    /// Waits until a pod could be made and would be run.
+    /// Waits until pods can be created and run.
     async fn await_pods(&self) -> Result<(), Error> {
         let client = self.client().await?;
         let accounts: Api<ServiceAccount> = Api::default_namespaced(client.clone());
@@ -121,20 +121,20 @@ impl Cluster {
         self.ready(NODE, until(Api::all(client), NODE, is_node_ready)).await
     }
 
-    /// Starts a part of the control plane.
+    /// Starts a control plane component.
     fn start_part(&mut self, name: &str, arguments: Vec<String>) -> Result<(), Error> {
         let mut command = self.network.command(&self.program);
         self.run(name, command.args(arguments))
     }
 
-    /// Waits for what shows that a component is ready, as long as it runs.
+    /// Waits for `shown`, which signals that a component is ready. Fails if the component exits first.
     pub(crate) async fn ready(&self, name: &str, shown: impl Future<Output = ()>) -> Result<(), Error> {
         let Some(component) = self.components.iter().find(|component| component.name == name) else {
             return Ok(());
         };
         let ended = async {
             while component.id.is_alive() {
-                sleep(ASK).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         let first = async {
@@ -147,14 +147,14 @@ impl Cluster {
     }
 }
 
-/// Waits until an object is as it should be.
+/// Waits until an object satisfies a condition.
 pub(crate) async fn until<K>(objects: Api<K>, name: &str, is_so: fn(Option<&K>) -> bool)
 where
     K: Clone + Debug + Send + DeserializeOwned + Resource + 'static,
 {
-    // A watch that could not be begun is tried again.
+    // Retry if the watch cannot be started.
     while await_condition(objects.clone(), name, is_so).await.is_err() {
-        sleep(ASK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -168,8 +168,8 @@ fn is_node_ready(node: Option<&Node>) -> bool {
     conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// Which programs stand for which images. That of `portcullis` need not be built yet. `envoy` is the Envoy in the folder of
-/// programs, where there is one: only a pod of its image needs it.
+/// The table that maps images to local programs. The `portcullis` binary need not be built yet. `envoy` is looked
+/// up in the `programs` directory, and may be missing unless a pod uses its image.
 fn images(echo_basic: &Path, programs: &Path) -> String {
     let path = format!("{}:/usr/bin:/bin", programs.display());
     serde_json::json!({
@@ -180,7 +180,7 @@ fn images(echo_basic: &Path, programs: &Path) -> String {
     .to_string()
 }
 
-/// The folder with the programs that containers call by name.
+/// Creates the directory of programs that containers find through `PATH`.
 fn programs(cluster: &Path) -> Result<PathBuf, Error> {
     let folder = make_folder(cluster, "programs")?;
     match portcullis_envoy::program() {

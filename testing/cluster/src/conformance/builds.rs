@@ -6,18 +6,18 @@ use portcullis_golang::{Output, Program};
 
 use crate::{Error, node_program};
 
-/// The suite, as a program that takes `go test`'s and its own flags.
+/// The suite's test binary, which takes `go test` flags and its own.
 pub(crate) fn suite() -> Result<PathBuf, Error> {
     Ok(program("conformance-suite", Output::Tests).build()?)
 }
 
-/// The program of every backend that the suite's manifests ask for.
+/// The backend binary that the suite's manifests use.
 pub(crate) fn echo_basic() -> Result<PathBuf, Error> {
     let package = "sigs.k8s.io/gateway-api-conformance-images/echo-basic";
     Ok(program("echo-basic", Output::Package(package)).build()?)
 }
 
-/// Where reports and logs go.
+/// The directory for reports and logs.
 pub(crate) fn folder() -> Result<PathBuf, Error> {
     let folder = node_program::target_folder().join("conformance");
     fs::create_dir_all(&folder).map_err(Error::file(&folder))?;

@@ -1,4 +1,4 @@
-//! What a program prints, shown and kept.
+//! Filtering and saving the suite's output.
 
 use std::{
     fs::File,
@@ -9,8 +9,7 @@ use std::{
 
 use crate::{Error, programs};
 
-/// Runs a command to its end, shows the lines that say how a test goes, and keeps all of them in a file.
-/// Returns whether it exited with 0.
+/// Runs a command, prints its progress lines and saves all output to a file. Returns whether it succeeded.
 pub(super) fn tee(command: &mut Command, log: &Path) -> Result<bool, Error> {
     let mut kept = File::create(log).map_err(Error::file(log))?;
     let errors = kept.try_clone().map_err(Error::file(log))?;
@@ -30,8 +29,8 @@ pub(super) fn tee(command: &mut Command, log: &Path) -> Result<bool, Error> {
     Ok(status.success())
 }
 
-/// Whether a line tells how the run goes: the verdict on a test of the suite (indented once below the one
-/// test that runs them), or on all.
+/// Whether a line gives the result of a conformance test (indented once, below the Go test that runs them) or of
+/// the whole run.
 fn is_progress(line: &str) -> bool {
     let inner = line.strip_prefix("    ").unwrap_or(line);
     inner.starts_with("--- ") || matches!(line.trim_end(), "PASS" | "FAIL") || line.starts_with("panic:")
@@ -42,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verdicts_are_progress_and_chatter_is_not() {
+    fn only_result_lines_are_progress() {
         assert!(is_progress("--- FAIL: TestConformance (3.2s)\n"));
         assert!(is_progress("    --- PASS: TestConformance/GatewayModifyListeners (1.0s)\n"));
         assert!(!is_progress("        --- PASS: TestConformance/GatewayModifyListeners/part (1.0s)\n"));

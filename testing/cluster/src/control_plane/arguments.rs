@@ -7,10 +7,10 @@ use crate::network::Network;
 /// The API server's port.
 pub const API_PORT: u16 = 6443;
 
-/// Where etcd answers clients, in the cluster's network.
+/// etcd's client URL, in the cluster's network namespace.
 pub(crate) const ETCD: &str = "http://127.0.0.1:2379";
 
-/// The controllers that run: what makes pods of workloads, endpoints of Services, and cleans up.
+/// The enabled controllers: workloads, endpoints and garbage collection.
 const CONTROLLERS: [&str; 14] = [
     "clusterrole-aggregation-controller",
     "daemonset-controller",
@@ -28,7 +28,7 @@ const CONTROLLERS: [&str; 14] = [
     "statefulset-controller",
 ];
 
-/// etcd's, with its data in a cluster's folder. What a crash of the machine would lose is lost.
+/// The arguments of etcd. It stores its data in the cluster's directory, without fsync.
 pub(crate) fn etcd(folder: &Path) -> Vec<String> {
     let peers = "http://127.0.0.1:2380";
     vec![
@@ -44,7 +44,7 @@ pub(crate) fn etcd(folder: &Path) -> Vec<String> {
     ]
 }
 
-/// kube-apiserver's. Clients are told apart by tokens, rights are RBAC's.
+/// The arguments of kube-apiserver, with token authentication and RBAC.
 pub(crate) fn apiserver(folder: &Path, network: Network) -> Vec<String> {
     let file = |name: &str| folder.join(name).display().to_string();
     vec![
@@ -65,12 +65,12 @@ pub(crate) fn apiserver(folder: &Path, network: Network) -> Vec<String> {
         format!("--audit-policy-file={}", file("audit.yaml")),
         format!("--audit-log-path={}", file("logs/audit.log")),
         "--audit-log-mode=batch".to_owned(),
-        // The node has no name that resolves.
+        // The node's name does not resolve.
         "--kubelet-preferred-address-types=InternalIP".to_owned(),
     ]
 }
 
-/// kube-controller-manager's.
+/// The arguments of kube-controller-manager.
 pub(crate) fn controller_manager(folder: &Path) -> Vec<String> {
     let file = |name: &str| folder.join(name).display().to_string();
     vec![
@@ -80,7 +80,7 @@ pub(crate) fn controller_manager(folder: &Path) -> Vec<String> {
         format!("--controllers={}", CONTROLLERS.join(",")),
         format!("--root-ca-file={}", file("ca.crt")),
         "--secure-port=0".to_owned(),
-        // Pods of deleted workloads and namespaces go in time for tests that wait for it.
+        // Delete the pods of removed workloads and namespaces quickly, because tests wait for that.
         "--concurrent-namespace-syncs=20".to_owned(),
         "--concurrent-gc-syncs=20".to_owned(),
         "--kube-api-qps=500".to_owned(),

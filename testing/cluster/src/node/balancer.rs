@@ -1,15 +1,15 @@
-//! A stand-in for load balancers, and for kube-proxy's ports of nodes: what connects to a Service's address is passed on
-//! to its endpoints, in turn.
+//! A substitute for cloud load balancers and kube-proxy's node ports. It forwards connections to a Service's
+//! endpoints by round robin.
 //!
-//! Clients' addresses are lost on the way. Services' cluster addresses lead nowhere.
+//! Client addresses are not preserved. Cluster IPs are not implemented.
 //!
-//! Read in this order: `allotment` (which address a Service has), `fronts` (what is listened on, and for whom), `endpoints`
-//! (where that leads), `passing` (how).
+//! Read in this order: `allocator` (assigns addresses), `frontends` (the addresses to listen on), `endpoints` (the
+//! destinations), `forwarding` (the data path).
 
-mod allotment;
+mod allocator;
 mod endpoints;
-mod fronts;
-mod passing;
+mod forwarding;
+mod frontends;
 
 use std::{
     collections::BTreeMap,
@@ -28,26 +28,26 @@ use kube::{
 use serde_json::json;
 use tokio::{sync::watch, task::AbortHandle};
 
-use self::{allotment::Allotment, fronts::Front};
+use self::{allocator::Allocator, frontends::Frontend};
 
-/// The name under which statuses are written.
+/// The field manager for status updates.
 const MANAGER: &str = "portcullis-test-load-balancer";
 
 /// A Service, by namespace and name.
 type Name = (String, String);
 
-/// Passes on what Services get from outside.
+/// Forwards external traffic to Services.
 pub(crate) struct Balancer {
     client: Client,
     /// The node's own address.
     host: Ipv4Addr,
-    allotment: Allotment,
+    allocator: Allocator,
     services: BTreeMap<Name, Service>,
     slices: BTreeMap<Name, EndpointSlice>,
-    listening: BTreeMap<Front, Listening>,
+    listening: BTreeMap<Frontend, Listening>,
 }
 
-/// A front that is listened on; no longer when this is dropped.
+/// A listener, closed when dropped.
 struct Listening {
     endpoints: watch::Sender<Arc<[SocketAddr]>>,
     task: AbortHandle,
@@ -59,8 +59,8 @@ impl Drop for Listening {
     }
 }
 
-/// What a watch says.
-enum Told {
+/// An event from either watch.
+enum WatchEvent {
     Service(Box<Event<Service>>),
     Slice(Box<Event<EndpointSlice>>),
 }
@@ -70,56 +70,56 @@ impl Balancer {
         Self {
             client,
             host,
-            allotment: Allotment::new(addresses),
+            allocator: Allocator::new(addresses),
             services: BTreeMap::new(),
             slices: BTreeMap::new(),
             listening: BTreeMap::new(),
         }
     }
 
-    /// For as long as it is polled.
+    /// Runs until dropped.
     pub(crate) async fn run(mut self) {
-        let mut told = std::pin::pin!(self.told());
-        while let Some(told) = told.next().await {
-            match told {
-                Told::Service(event) => follow(&mut self.services, *event),
-                Told::Slice(event) => follow(&mut self.slices, *event),
+        let mut events = std::pin::pin!(self.events());
+        while let Some(events) = events.next().await {
+            match events {
+                WatchEvent::Service(event) => apply_event(&mut self.services, *event),
+                WatchEvent::Slice(event) => apply_event(&mut self.slices, *event),
             }
-            self.settle().await;
+            self.reconcile().await;
         }
     }
 
-    fn told(&self) -> impl Stream<Item = Told> + use<> {
+    fn events(&self) -> impl Stream<Item = WatchEvent> + use<> {
         let services = watcher(Api::<Service>::all(self.client.clone()), watcher::Config::default());
         let slices = watcher(Api::<EndpointSlice>::all(self.client.clone()), watcher::Config::default());
-        // What fails is tried again.
+        // The watchers retry after errors.
         let services = services
             .default_backoff()
-            .filter_map(async |event| event.ok().map(|event| Told::Service(Box::new(event))));
+            .filter_map(async |event| event.ok().map(|event| WatchEvent::Service(Box::new(event))));
         let slices = slices
             .default_backoff()
-            .filter_map(async |event| event.ok().map(|event| Told::Slice(Box::new(event))));
+            .filter_map(async |event| event.ok().map(|event| WatchEvent::Slice(Box::new(event))));
         stream::select(services.boxed(), slices.boxed())
     }
 
-    async fn settle(&mut self) {
-        for (service, address) in self.allotment.update(self.services.values()) {
+    async fn reconcile(&mut self) {
+        for (service, address) in self.allocator.update(self.services.values()) {
             self.publish(&service, address).await;
         }
-        let mut fronts = BTreeMap::new();
+        let mut frontends = BTreeMap::new();
         for service in self.services.values() {
-            let balanced = self.allotment.address(service);
-            fronts.extend(fronts::of(service, balanced, self.host));
+            let balanced = self.allocator.address(service);
+            frontends.extend(frontends::of(service, balanced, self.host));
         }
-        self.listening.retain(|front, _| fronts.contains_key(front));
-        for (front, target) in fronts {
+        self.listening.retain(|frontend, _| frontends.contains_key(frontend));
+        for (frontend, target) in frontends {
             let endpoints: Arc<[SocketAddr]> = endpoints::of(&target, self.slices.values()).into();
-            match self.listening.get(&front) {
+            match self.listening.get(&frontend) {
                 Some(listening) => drop(listening.endpoints.send_replace(endpoints)),
                 None => {
                     let (endpoints, receiver) = watch::channel(endpoints);
-                    let task = tokio::spawn(passing::pass(front, receiver)).abort_handle();
-                    self.listening.insert(front, Listening { endpoints, task });
+                    let task = tokio::spawn(forwarding::forward(frontend, receiver)).abort_handle();
+                    self.listening.insert(frontend, Listening { endpoints, task });
                 }
             }
         }
@@ -137,9 +137,9 @@ impl Balancer {
     }
 }
 
-/// Keeps objects as a watch tells of them. A list that is under way adds to what is known; what is not in it any more was
-/// deleted while nobody watched, which no test does to it.
-fn follow<K: kube::Resource>(known: &mut BTreeMap<Name, K>, event: Event<K>) {
+/// Applies a watch event to a cache. A relist only adds objects, so a deletion during a watch outage is missed. No
+/// test depends on that.
+fn apply_event<K: kube::Resource>(known: &mut BTreeMap<Name, K>, event: Event<K>) {
     let name = |object: &K| (object.namespace().unwrap_or_default(), object.name_any());
     match event {
         Event::Apply(object) | Event::InitApply(object) => drop(known.insert(name(&object), object)),

@@ -1,10 +1,10 @@
-//! One container's life: runs, restarts, back-off.
+//! A container's lifecycle: runs, restarts and back-off.
 
-mod attending;
 mod back_off;
 mod output;
-mod preparing;
 mod restart;
+mod setup;
+mod supervisor;
 
 use std::time::Duration;
 
@@ -20,13 +20,13 @@ use super::{
     logs::Owner,
     pod::{PodRun, stopping},
     sandbox::Sandbox,
-    state::{Ended, Phase},
+    state::{Phase, Termination},
 };
 
-/// When a container is to end, and with which grace.
+/// Set to the grace period when the container must stop.
 pub(crate) type Stop = watch::Receiver<Option<Duration>>;
 
-/// Runs a container, again and again where its policy says so, until it is over or stopped.
+/// Runs a container, restarting it according to its policy, until it finishes or is stopped.
 pub(crate) async fn run(
     run: &PodRun,
     sandbox: &Sandbox,
@@ -38,22 +38,22 @@ pub(crate) async fn run(
     let mut back_off = BackOff::default();
     loop {
         let launch = tokio::select! {
-            launch = preparing::prepared(run, sandbox, container) => launch,
-            _ = stopping(stop) => return run.report(name, |report| report.over = true),
+            launch = setup::prepared(run, sandbox, container) => launch,
+            _ = stopping(stop) => return run.report(name, |report| report.finished = true),
         };
-        let ended = once(run, sandbox, container, &launch, stop).await;
+        let ended = run_once(run, sandbox, container, &launch, stop).await;
         let again = stop.borrow().is_none() && restart.again(&ended);
         run.report(name, |report| {
-            report.phase = Phase::Ended(ended.clone());
-            (report.ready, report.started, report.over) = (false, false, !again);
+            report.phase = Phase::Termination(ended.clone());
+            (report.ready, report.started, report.finished) = (false, false, !again);
         });
         if !again {
             return;
         }
-        if !waited(run, name, &ended, back_off.next(&ended), stop).await {
+        if !back_off_elapsed(run, name, &ended, back_off.next(&ended), stop).await {
             return run.report(name, |report| {
-                report.phase = Phase::Ended(ended);
-                report.over = true;
+                report.phase = Phase::Termination(ended);
+                report.finished = true;
             });
         }
         run.report(name, |report| {
@@ -63,8 +63,14 @@ pub(crate) async fn run(
     }
 }
 
-/// Waits before another run of a container; whether there is to be one.
-async fn waited(run: &PodRun, name: &str, ended: &Ended, wait: Duration, stop: &Stop) -> bool {
+/// Waits out the restart back-off. Returns false if the container was stopped meanwhile.
+async fn back_off_elapsed(
+    run: &PodRun,
+    name: &str,
+    ended: &Termination,
+    wait: Duration,
+    stop: &Stop,
+) -> bool {
     if !wait.is_zero() {
         run.report(name, |report| {
             report.last = Some(ended.clone());
@@ -81,13 +87,13 @@ async fn waited(run: &PodRun, name: &str, ended: &Ended, wait: Duration, stop: &
 }
 
 /// One run of a container.
-async fn once(
+async fn run_once(
     run: &PodRun,
     sandbox: &Sandbox,
     container: &Container,
     launch: &Launch<'_>,
     stop: &Stop,
-) -> Ended {
+) -> Termination {
     let name = &container.name;
     let restarts = run.state.borrow().containers.get(name).map_or(0, |report| report.restarts);
     let id = format!("process://{}/{name}/{restarts}", run.uid);
@@ -95,14 +101,14 @@ async fn once(
     let output = run.node.logs.open(&owner);
     let started = Timestamp::now();
     let end = match launch.start(sandbox, &run.folder.join("layers").join(name)).await {
-        Err(error) => attending::End::refused(error.to_string()),
+        Err(error) => supervisor::End::not_started(error.to_string()),
         Ok(mut process) => {
             run.report(name, |report| {
                 report.phase = Phase::Running { since: started };
                 report.id = Some(id.clone());
             });
             let copying = output::copy(&mut process, &output);
-            let end = attending::attend(run, sandbox, container, launch, &mut process, stop).await;
+            let end = supervisor::supervise(run, sandbox, container, launch, &mut process, stop).await;
             output::finish(copying).await;
             end
         }

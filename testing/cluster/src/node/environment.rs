@@ -7,20 +7,20 @@ use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVarSource, Pod};
 use super::{
     expansion::expand,
     fields::{self, Addresses},
-    sources::{Inputs, Lacking, Source},
+    sources::{Inputs, MissingInput, Source},
 };
 
-/// Why a container cannot have its environment (yet).
+/// Why a container's environment cannot be built yet.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum EnvironmentError {
     #[error(transparent)]
-    Lacking(#[from] Lacking),
+    MissingInput(#[from] MissingInput),
     #[error("variable {0} takes a field that this node does not know")]
     Field(String),
 }
 
-/// The variables of a container over those of its image. `envFrom` comes first, then `env` in its
-/// order, each of which may refer to what stands before it.
+/// The container's variables, overriding those of its image. `envFrom` is applied first, then `env` in order; each
+/// value may refer to earlier ones.
 pub(crate) fn environment(
     container: &Container,
     pod: &Pod,
@@ -42,8 +42,8 @@ pub(crate) fn environment(
     Ok(variables)
 }
 
-/// The entries of a Secret or ConfigMap under their keys, each after the prefix.
-fn entries(from: &EnvFromSource, inputs: &Inputs) -> Result<Vec<(String, String)>, Lacking> {
+/// The entries of a Secret or ConfigMap, with the prefix added to each key.
+fn entries(from: &EnvFromSource, inputs: &Inputs) -> Result<Vec<(String, String)>, MissingInput> {
     let (source, optional) = if let Some(secret) = &from.secret_ref {
         (Source::Secret(secret.name.clone()), secret.optional)
     } else if let Some(map) = &from.config_map_ref {
@@ -56,7 +56,7 @@ fn entries(from: &EnvFromSource, inputs: &Inputs) -> Result<Vec<(String, String)
     Ok(entries.into_iter().flatten().map(|(key, value)| (format!("{prefix}{key}"), text(value))).collect())
 }
 
-/// None: the variable is left out, since what it takes is optional and not there.
+/// `None` if the source is optional and missing, in which case the variable is omitted.
 fn taken(
     name: &str,
     from: &EnvVarSource,
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_unless_optional() {
+    fn a_missing_source_is_reported_unless_optional() {
         let from = |optional: bool| {
             let key = json!({"name": "none", "key": "k", "optional": optional});
             resolve(json!({"env": [{"name": "A", "valueFrom": {"secretKeyRef": key}}]}))

@@ -1,17 +1,17 @@
-//! What `fieldRef` can name: facts about the pod itself.
+//! The pod fields that the downward API (`fieldRef`) exposes.
 
 use std::net::Ipv4Addr;
 
 use k8s_openapi::api::core::v1::Pod;
 
-/// The addresses that a pod's environment may ask for.
+/// The addresses that the downward API exposes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub(crate) pod: Ipv4Addr,
     pub(crate) host: Ipv4Addr,
 }
 
-/// The value of a field of metadata; a label or annotation that is not there has an empty one.
+/// The value of a metadata field. A missing label or annotation is empty.
 ///
 /// Source: `ObjectFieldSelector` and `DownwardAPIVolumeFile` field documentation.
 pub(crate) fn metadata(pod: &Pod, path: &str) -> Option<String> {
@@ -37,7 +37,8 @@ pub(crate) fn metadata(pod: &Pod, path: &str) -> Option<String> {
     }
 }
 
-/// The value of a field that a variable may name: metadata, and what is known when a container starts.
+/// The value of a field for an environment variable: metadata, and the spec and status fields known at container
+/// start.
 pub(crate) fn variable(pod: &Pod, addresses: Addresses, path: &str) -> Option<String> {
     let spec = pod.spec.as_ref();
     match path {

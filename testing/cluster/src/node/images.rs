@@ -1,4 +1,4 @@
-//! What stands for an image: a table from image names to programs of this machine.
+//! The table that maps image names to local programs.
 
 use std::{
     collections::BTreeMap,
@@ -9,18 +9,18 @@ use std::{
 use indexmap::IndexMap;
 use serde::Deserialize;
 
-/// The first pattern that fits an image decides.
+/// The first matching pattern wins.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Images(IndexMap<String, Program>);
 
-/// What an image's configuration says: entry point, arguments, environment.
+/// The equivalent of an image's configuration: entry point, arguments and environment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Program {
-    /// The entry point; a container's `command` takes its place.
+    /// The entry point. A container's `command` overrides it.
     pub(crate) command: Vec<String>,
-    /// A container's `args` take their place, and so does its `command`, which leaves none.
+    /// The default arguments. A container's `args` override them; setting only `command` drops them.
     #[serde(default)]
     pub(crate) args: Vec<String>,
     /// Values that a container's own environment overrides.
@@ -28,7 +28,7 @@ pub(crate) struct Program {
     pub(crate) env: BTreeMap<String, String>,
 }
 
-/// Why there is no table.
+/// Why the image table cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum ImagesError {
     /// The file cannot be read.
@@ -36,7 +36,7 @@ pub enum ImagesError {
     Read {
         /// The file.
         file: PathBuf,
-        /// What reading it said.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
@@ -60,12 +60,12 @@ impl Images {
     }
 
     pub(crate) fn find(&self, image: &str) -> Option<&Program> {
-        self.0.iter().find(|(pattern, _)| fits(pattern, image)).map(|(_, program)| program)
+        self.0.iter().find(|(pattern, _)| matches_pattern(pattern, image)).map(|(_, program)| program)
     }
 }
 
-/// Whether a pattern, whose `*` stands for any text, fits the whole image name.
-fn fits(pattern: &str, image: &str) -> bool {
+/// Whether a pattern matches the whole image name. `*` matches any text.
+fn matches_pattern(pattern: &str, image: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else {
         return pattern == image;
     };
@@ -87,21 +87,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn a_star_matches_any_text() {
         let echo = "gcr.io/k8s/gateway-api/conformance/echo-basic:v0.1.0";
-        assert!(fits("*/echo-basic:*", echo));
-        assert!(fits("*", echo));
-        assert!(fits("gcr.io/*/conformance/*:v0.1.0", echo));
-        assert!(!fits("*/echo-basic", echo));
-        assert!(!fits("gcr.io/*/conformance/*:v0.2.0", echo));
-        assert!(fits("portcullis:*", "portcullis:dev"));
-        assert!(!fits("portcullis:*", "other/portcullis:dev"));
-        assert!(!fits("ab*ba", "aba"), "parts do not overlap");
-        assert!(fits("exact", "exact"));
+        assert!(matches_pattern("*/echo-basic:*", echo));
+        assert!(matches_pattern("*", echo));
+        assert!(matches_pattern("gcr.io/*/conformance/*:v0.1.0", echo));
+        assert!(!matches_pattern("*/echo-basic", echo));
+        assert!(!matches_pattern("gcr.io/*/conformance/*:v0.2.0", echo));
+        assert!(matches_pattern("portcullis:*", "portcullis:dev"));
+        assert!(!matches_pattern("portcullis:*", "other/portcullis:dev"));
+        assert!(!matches_pattern("ab*ba", "aba"), "parts do not overlap");
+        assert!(matches_pattern("exact", "exact"));
     }
 
     #[test]
-    fn the_first_pattern_that_fits_decides() {
+    fn the_first_matching_pattern_wins() {
         let table = "{'*/echo:*': {command: [/bin/echo]}, '*': {command: [sh], args: [-c], env: {A: b}}}";
         let images: Images = serde_saphyr::from_str(table).unwrap();
         assert_eq!(images.find("x/echo:1").unwrap().command, ["/bin/echo"]);

@@ -1,7 +1,7 @@
 //! Starting a container's process.
 //!
-//! It sees the machine's files under a layer of its own, so that it can write anywhere and nothing of
-//! it is left, with the pod's volumes at their mount paths.
+//! The process sees the host's files through a private overlay, so it can write anywhere without leaving anything
+//! behind. The pod's volumes are mounted on top.
 
 use std::{
     collections::BTreeMap,
@@ -21,9 +21,9 @@ use super::{
     tools::{self, ToolError},
 };
 
-/// Lays the layer over the machine's files, mounts what is to be mounted in it, and becomes the
-/// program when it is told to: its number is to be known while it lives. Mount paths are resolved inside
-/// the layer, so that a link in one cannot lead out of it.
+/// Mounts the overlay and the volumes, then waits for a line on stdin before it execs the program, so that the node
+/// can read its PID while it is certain to be alive. Mount paths are resolved inside the overlay, so that a symlink
+/// cannot escape it.
 const LAYER: &str = r#"
 scratch=$1 directory=$2
 shift 2
@@ -49,7 +49,7 @@ read -r go
 exec chroot "$root" env -i -C "$directory" "$@" < /dev/null
 "#;
 
-/// What is seen at a path of the container.
+/// A mount in the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mount {
     pub(crate) source: PathBuf,
@@ -70,20 +70,20 @@ pub(crate) struct Launch<'a> {
 /// A container's process.
 #[derive(Debug)]
 pub(crate) struct Process {
-    /// Ends when the container's process does, and as it did.
+    /// The wrapper, which exits with the container's process and with the same status.
     pub(crate) child: Child,
-    /// The container's process as this program sees it.
+    /// The container's PID in the node's PID namespace.
     pub(crate) pid: Pid,
-    /// What it prints, if nobody has taken it yet.
+    /// Its stdout and stderr, until they are taken.
     pub(crate) output: Option<(BufReader<ChildStdout>, ChildStderr)>,
 }
 
 impl Launch<'_> {
-    /// Starts the program and waits until it is in its place.
+    /// Starts the program and waits until its mounts are set up.
     ///
     /// # Errors
-    /// When there is no process or no layer. That there is no such program is said on the process's
-    /// error output and by its status.
+    /// If the process or the overlay cannot be created. A missing program shows only in the process's stderr and
+    /// exit status.
     pub(crate) async fn start(&self, sandbox: &Sandbox, scratch: &Path) -> Result<Process, ToolError> {
         let folder = fs::create_dir_all(scratch);
         folder.map_err(|error| ToolError::failed("mkdir", format!("{}: {error}", scratch.display())))?;
@@ -116,7 +116,7 @@ impl Launch<'_> {
 
     fn command(&self, sandbox: &Sandbox, scratch: &Path) -> Command {
         let mut command = sandbox.enter();
-        // A session of its own makes the program and its children one process group.
+        // A new session puts the program and its children in one process group.
         command.args([
             "setsid",
             "unshare",
@@ -144,7 +144,7 @@ impl Process {
     /// Sends a signal to the container's processes, unless they are gone.
     pub(crate) fn signal(&self, signal: Signal) {
         if self.child.id().and_then(child_of) != Some(self.pid) {
-            return; // its number may be another's by now
+            return; // the PID may have been reused
         }
         if let Err(error) = kill_process_group(self.pid, signal) {
             tracing::debug!(%error, "a process that was to be ended is gone already");
@@ -152,7 +152,7 @@ impl Process {
     }
 }
 
-/// What the layer shows of the machine besides the root file system: whatever is mounted elsewhere.
+/// The host's mounts other than the root file system, which the overlay does not include by itself.
 pub(crate) fn host_mounts() -> io::Result<Vec<Mount>> {
     Ok(top_mounts(&fs::read_to_string("/proc/self/mountinfo")?))
 }

@@ -1,4 +1,4 @@
-//! What containers print, kept in memory for `kubectl logs`.
+//! Container output, kept in memory for `kubectl logs`.
 
 mod query;
 mod ring;
@@ -10,10 +10,10 @@ use tokio::sync::watch;
 pub(crate) use query::Query;
 pub(crate) use ring::{Line, Ring};
 
-/// The output of one run of a container; watching it tells of new lines and of the end.
+/// The output of one run of a container. Subscribers are notified of new lines and of the end.
 pub(crate) type Output = watch::Sender<Ring>;
 
-/// Whose output.
+/// Identifies a container.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Owner {
     pub(crate) namespace: String,
@@ -33,7 +33,7 @@ struct Runs {
 pub(crate) struct Logs(watch::Sender<BTreeMap<Owner, Runs>>);
 
 impl Logs {
-    /// A place for the output of a container's new run.
+    /// Creates the buffer for a new run of a container.
     pub(crate) fn open(&self, owner: &Owner) -> Arc<Output> {
         let output = Arc::new(Output::default());
         self.0.send_modify(|all| {
@@ -50,7 +50,7 @@ impl Logs {
         if previous { runs.previous.clone() } else { runs.current.clone() }
     }
 
-    /// Forgets a pod's output.
+    /// Drops a pod's output.
     pub(crate) fn forget(&self, namespace: &str, pod: &str) {
         self.0.send_modify(|all| all.retain(|owner, _| owner.namespace != namespace || owner.pod != pod));
     }

@@ -17,12 +17,12 @@ use super::tools::{self, ToolError};
 #[derive(Debug)]
 pub(crate) struct Network {
     bridge: String,
-    /// The machine's own address on the bridge.
+    /// The node's address on the bridge.
     pub(crate) host: Ipv4Addr,
     pool: Arc<Mutex<Pool>>,
 }
 
-/// A pod's address, given back when dropped.
+/// A pod's address, released when dropped.
 #[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) address: Ipv4Addr,
@@ -53,8 +53,8 @@ impl Network {
         Some(Lease { address, pool: Arc::clone(&self.pool) })
     }
 
-    /// Joins a network namespace, given by a process in it, to the bridge. When the namespace ends,
-    /// so does this.
+    /// Connects the network namespace of the process `inside` to the bridge. The link is removed with the
+    /// namespace.
     pub(crate) async fn attach(&self, inside: Pid, lease: &Lease) -> Result<(), ToolError> {
         let (bridge, address) = (&self.bridge, lease.address);
         let pid = inside.as_raw_nonzero();
@@ -93,7 +93,7 @@ struct Shown {
     local: String,
 }
 
-/// Addresses in turn, so that one is not used again soon after its pod is gone.
+/// Allocates addresses in rotation, so that one is not reused soon after its pod is deleted.
 #[derive(Debug)]
 struct Pool {
     pods: Ipv4Net,

@@ -1,4 +1,4 @@
-//! One pod's life on the node.
+//! A pod's lifecycle on the node.
 
 mod containers;
 mod deletion;
@@ -15,7 +15,7 @@ use super::{
     limits::{GRACE_SECONDS, RETRY},
     sandbox::Sandbox,
     sources::{self, Inputs},
-    state::{Report, State},
+    state::{ContainerRecord, State},
     status, volumes,
 };
 
@@ -26,23 +26,23 @@ pub(crate) struct PodRun {
     pub(crate) name: String,
     pub(crate) uid: String,
     pub(crate) spec: PodSpec,
-    /// The pod as the API server last showed it; its end means that the pod is gone.
+    /// The latest Pod object. The channel closes when the pod is deleted.
     pub(crate) pod: watch::Receiver<Arc<Pod>>,
-    /// What it takes from the API.
+    /// Its Secrets, ConfigMaps and tokens.
     pub(crate) inputs: watch::Receiver<Inputs>,
     /// What its status is computed from.
     pub(crate) state: watch::Sender<State>,
     /// The status that was written last.
     pub(crate) written: watch::Sender<Option<PodStatus>>,
-    /// The grace, once the pod is to end.
+    /// Set to the grace period when the pod must stop.
     pub(crate) stop: watch::Receiver<Option<Duration>>,
-    /// Its volumes and layers.
+    /// The directory of its volumes and overlays.
     pub(crate) folder: PathBuf,
 }
 
 impl PodRun {
-    /// Tells how far the volumes and namespaces are.
-    pub(crate) fn say(&self, preparation: Preparation) {
+    /// Records whether the volumes and namespaces are ready.
+    pub(crate) fn set_preparation(&self, preparation: Preparation) {
         self.state.send_if_modified(|state| {
             let news = state.preparation != preparation;
             state.preparation = preparation;
@@ -50,8 +50,8 @@ impl PodRun {
         });
     }
 
-    /// Changes what is known of a container.
-    pub(crate) fn report(&self, container: &str, change: impl FnOnce(&mut Report)) {
+    /// Updates a container's state.
+    pub(crate) fn report(&self, container: &str, change: impl FnOnce(&mut ContainerRecord)) {
         self.state.send_modify(|state| {
             if let Some(report) = state.containers.get_mut(container) {
                 change(report);
@@ -59,28 +59,28 @@ impl PodRun {
         });
     }
 
-    /// The grace of a container that is ended for another reason than the pod's deletion.
+    /// The grace period for stopping a container for a reason other than the pod's deletion.
     pub(crate) fn grace(&self) -> Duration {
         let seconds = self.spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS);
         Duration::from_secs(u64::try_from(seconds).unwrap_or_default())
     }
 }
 
-/// Waits until something is to end, and gives its grace. Without a sender nothing is to wait for.
+/// Waits for the stop signal and returns its grace period, or zero if the sender is dropped.
 pub(crate) async fn stopping(stop: &watch::Receiver<Option<Duration>>) -> Duration {
     stop.clone().wait_for(Option::is_some).await.map_or(None, |grace| *grace).unwrap_or_default()
 }
 
-/// Why a pod's life ended.
+/// Why a pod stopped running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
-    /// It was asked to go, and waits to be removed.
-    Asked,
-    /// It is gone from the API server.
+    /// Its deletion was requested, and the node must now remove the object.
+    DeletionRequested,
+    /// The object no longer exists.
     Gone,
 }
 
-/// Runs a pod from the time it is bound until it is gone.
+/// Runs a pod from binding to deletion.
 pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
     let first = pod.borrow().clone();
     let (inputs_sender, inputs) = watch::channel(Inputs::default());
@@ -99,12 +99,12 @@ pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
         inputs,
         stop,
     };
-    if is_over(&first) {
-        // It ran to its end under a node before this one; it only waits to be removed.
-        deletion::until_asked(run.pod.clone(), &stop_sender, std::future::ready(())).await;
+    if is_finished(&first) {
+        // It finished under a previous node and only awaits deletion.
+        deletion::run_until_deleted(run.pod.clone(), &stop_sender, std::future::ready(())).await;
         return deletion::remove(&run).await;
     }
-    if lived(&run, &first, &inputs_sender, &stop_sender).await == End::Asked {
+    if run_with_background_tasks(&run, &first, &inputs_sender, &stop_sender).await == End::DeletionRequested {
         deletion::remove(&run).await;
     }
     run.node.logs.forget(&run.namespace, &run.name);
@@ -114,8 +114,8 @@ pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
     tracing::info!(namespace = %run.namespace, pod = %run.name, "pod ended");
 }
 
-/// Runs a pod's containers, and all that goes on beside them, to their end.
-async fn lived(
+/// Runs a pod's containers and background tasks until the pod stops.
+async fn run_with_background_tasks(
     run: &PodRun,
     first: &Pod,
     inputs: &watch::Sender<Inputs>,
@@ -130,7 +130,7 @@ async fn lived(
             status::keep(run),
         )
     };
-    let life = deletion::until_asked(run.pod.clone(), stop, live(run));
+    let life = deletion::run_until_deleted(run.pod.clone(), stop, run_containers(run));
     let (life, background) = (pin!(life), pin!(background));
     match futures::future::select(life, background).await {
         futures::future::Either::Left((end, _)) => end,
@@ -138,17 +138,17 @@ async fn lived(
     }
 }
 
-fn is_over(pod: &Pod) -> bool {
+fn is_finished(pod: &Pod) -> bool {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     matches!(phase, Some("Succeeded" | "Failed"))
 }
 
-/// Runs a pod's containers until they are over or stopped.
-async fn live(run: &PodRun) {
+/// Runs a pod's containers until they finish or are stopped.
+async fn run_containers(run: &PodRun) {
     let Some(sandbox) = sandbox(run).await else { return };
     run.state.send_modify(|state| state.address = Some(sandbox.address()));
     let mut state = run.state.subscribe();
-    let prepared = async { state.wait_for(|state| state.preparation == Preparation::Whole).await.is_ok() };
+    let prepared = async { state.wait_for(|state| state.preparation == Preparation::Ready).await.is_ok() };
     let prepared = tokio::select! {
         prepared = prepared => prepared,
         _ = stopping(&run.stop) => false,
@@ -159,7 +159,7 @@ async fn live(run: &PodRun) {
     sandbox.end().await;
 }
 
-/// None when the pod is to end before it has its namespaces.
+/// `None` if the pod is stopped before its namespaces exist.
 async fn sandbox(run: &PodRun) -> Option<Sandbox> {
     let host_network = run.spec.host_network.unwrap_or_default();
     loop {

@@ -1,4 +1,4 @@
-//! The pods of the cluster: those of no node are bound to this one, and this one's are run.
+//! Binds unscheduled pods to this node and runs the pods bound to it.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -23,7 +23,7 @@ use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use super::{Node, limits::RETRY, pod};
 
-/// Watches pods and runs this node's for as long as it is polled; dropped, it ends them all.
+/// Watches and runs this node's pods. Dropping the future stops them all.
 pub(crate) async fn run(node: Arc<Node>) {
     let pods: Api<Pod> = Api::all(node.client.clone());
     let mut events = pin!(watcher::watcher(pods, watcher::Config::default()).default_backoff());
@@ -45,10 +45,10 @@ pub(crate) async fn run(node: Arc<Node>) {
 /// The pods that run here.
 struct Pods {
     node: Arc<Node>,
-    /// What each pod's task sees of it, by uid; dropping it says that the pod is gone.
+    /// The channel to each pod's task, by UID. Dropping it signals that the pod was deleted.
     workers: HashMap<String, watch::Sender<Arc<Pod>>>,
     tasks: JoinSet<()>,
-    /// The uids in a list that is being read.
+    /// The UIDs seen in the current relist.
     listed: HashSet<String>,
 }
 
@@ -93,7 +93,7 @@ impl Pods {
     }
 }
 
-/// Whether a pod waits for a node and for nothing else (`PodSpec.schedulingGates`).
+/// Whether a pod can be scheduled: it is not being deleted and has no `PodSpec.schedulingGates`.
 fn may_bind(pod: &Pod) -> bool {
     let gated = pod.spec.as_ref().is_some_and(|spec| spec.scheduling_gates.iter().flatten().next().is_some());
     pod.metadata.deletion_timestamp.is_none() && !gated
@@ -117,9 +117,9 @@ async fn bind(node: Arc<Node>, pod: Pod) {
             pods.create_subresource("binding", name, &PostParams::default(), &binding).await;
         match bound {
             Ok(_) => return,
-            // It has a node by now, or is gone, or must not have one.
-            Err(kube::Error::Api(refusal)) if (400..500).contains(&refusal.code) && refusal.code != 429 => {
-                return tracing::debug!(namespace, name, %refusal, "pod is not bound");
+            // It is already bound, was deleted, or may not be bound.
+            Err(kube::Error::Api(status)) if (400..500).contains(&status.code) && status.code != 429 => {
+                return tracing::debug!(namespace, name, %status, "pod is not bound");
             }
             Err(error) => tracing::warn!(namespace, name, %error, "pod is not bound and will be tried again"),
         }

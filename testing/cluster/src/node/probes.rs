@@ -1,64 +1,68 @@
-//! Probes: is a container started, ready, alive?
+//! Startup, readiness and liveness probes.
 
-mod asking;
 mod http;
 mod streak;
+mod target;
 
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Container, Probe};
 use tokio::{sync::mpsc::UnboundedSender, time};
 
-pub(crate) use asking::Target;
 use streak::Streak;
+pub(crate) use target::Target;
 
-/// The shortest period and time limit (`Probe.periodSeconds`, `Probe.timeoutSeconds`).
+/// The minimum of `Probe.periodSeconds` and `Probe.timeoutSeconds`.
 const SHORTEST: Duration = Duration::from_secs(1);
 
-/// What probes say of a container.
+/// A change reported by a container's probes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Finding {
+pub(crate) enum ProbeEvent {
     /// Its startup probe succeeded, or it has none.
     Started,
     /// Its readiness changed.
     Ready(bool),
-    /// It is to be restarted.
+    /// It must be restarted.
     Unhealthy(String),
 }
 
-/// Probes a container for as long as it is polled.
-pub(crate) async fn probe(container: &Container, target: &Target, findings: &UnboundedSender<Finding>) {
-    let say = |finding| _ = findings.send(finding); // nobody listens only when the container has ended
+/// Probes a container until dropped.
+pub(crate) async fn probe(container: &Container, target: &Target, findings: &UnboundedSender<ProbeEvent>) {
+    let set_preparation = |finding| _ = findings.send(finding); // the receiver is only gone once the container has exited
     if let Some(startup) = &container.startup_probe
-        && let Err(message) = verdicts(startup, target, |_| true).await
+        && let Err(message) = probe_until(startup, target, |_| true).await
     {
-        return say(Finding::Unhealthy(format!("startup probe: {message}")));
+        return set_preparation(ProbeEvent::Unhealthy(format!("startup probe: {message}")));
     }
-    say(Finding::Started);
+    set_preparation(ProbeEvent::Started);
     let readiness = async {
         let Some(readiness) = &container.readiness_probe else {
-            return say(Finding::Ready(true));
+            return set_preparation(ProbeEvent::Ready(true));
         };
-        let tell = |verdict: &Answer| {
-            say(Finding::Ready(verdict.is_ok()));
+        let tell = |verdict: &ProbeResult| {
+            set_preparation(ProbeEvent::Ready(verdict.is_ok()));
             false
         };
-        _ = verdicts(readiness, target, tell).await; // goes on for ever
+        _ = probe_until(readiness, target, tell).await; // never returns
     };
     let liveness = async {
         let Some(liveness) = &container.liveness_probe else { return };
-        if let Err(message) = verdicts(liveness, target, Answer::is_err).await {
-            say(Finding::Unhealthy(format!("liveness probe: {message}")));
+        if let Err(message) = probe_until(liveness, target, ProbeResult::is_err).await {
+            set_preparation(ProbeEvent::Unhealthy(format!("liveness probe: {message}")));
         }
     };
     futures::join!(readiness, liveness);
 }
 
-/// What one probe, or enough of them in a row, say: nothing to complain of, or what is wrong.
-type Answer = Result<(), String>;
+/// The result of a probe: success, or the reason for failure.
+type ProbeResult = Result<(), String>;
 
-/// Makes a probe again and again, and tells of each verdict until one is enough, which it gives.
-async fn verdicts(probe: &Probe, target: &Target, mut enough: impl FnMut(&Answer) -> bool) -> Answer {
+/// Repeats a probe. Calls `enough` each time a threshold is reached, and returns that result once it returns true.
+async fn probe_until(
+    probe: &Probe,
+    target: &Target,
+    mut enough: impl FnMut(&ProbeResult) -> bool,
+) -> ProbeResult {
     let number =
         |value: Option<i32>, default| value.and_then(|value| u32::try_from(value).ok()).unwrap_or(default);
     let seconds = |value, default| Duration::from_secs(number(value, default).into());
@@ -69,7 +73,7 @@ async fn verdicts(probe: &Probe, target: &Target, mut enough: impl FnMut(&Answer
     let limit = seconds(probe.timeout_seconds, 1).max(SHORTEST);
     loop {
         rounds.tick().await;
-        let answer = time::timeout(limit, target.ask(probe)).await;
+        let answer = time::timeout(limit, target.run_probe(probe)).await;
         let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {} s", limit.as_secs())));
         if streak.record(answer.is_ok()) && enough(&answer) {
             return answer;

@@ -1,4 +1,4 @@
-//! The Node object, and the signs of life that keep it ready.
+//! The Node object and its heartbeat lease.
 
 use std::{fs, net::Ipv4Addr, thread};
 
@@ -17,30 +17,30 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::limits::HEARTBEAT;
 
-/// The name under which fields are applied.
+/// The field manager for server-side apply.
 const MANAGER: &str = "portcullis-test-node";
 
-/// Where nodes keep their leases.
+/// The namespace of node leases.
 const LEASES: &str = "kube-node-lease";
 
-/// As many pods as addresses for them would be too many for one machine.
-const MOST_PODS: &str = "500";
+/// The pod capacity. One machine could not run a pod for every address.
+const MAX_PODS: &str = "500";
 
-/// The release whose kubelet this node stands in for.
+/// The kubelet version that the node reports.
 const KUBELET_VERSION: &str = "v1.37.2";
 
-/// The node as the cluster shall see it.
+/// The contents of the Node object.
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
     pub(crate) name: String,
     pub(crate) host: Ipv4Addr,
     pub(crate) pods: Ipv4Net,
-    /// Where logs are served.
+    /// The port of the log endpoint.
     pub(crate) port: u16,
 }
 
 impl Registration {
-    /// Makes the Node, or takes over the one that is there.
+    /// Creates the Node or takes over an existing one.
     pub(crate) async fn register(&self, client: &Client) -> kube::Result<()> {
         let nodes: Api<Node> = Api::all(client.clone());
         let apply = PatchParams::apply(MANAGER).force();
@@ -58,7 +58,7 @@ impl Registration {
         });
         nodes.patch(&self.name, &apply, &Patch::Apply(node)).await?;
         nodes.patch_status(&self.name, &apply, &Patch::Apply(self.status())).await?;
-        // Admission taints a new node until it is ready, and expects a controller to lift that.
+        // Admission taints a new node as not ready, and the controller that would remove the taint is not running.
         let untainted = json!({"spec": {"taints": null}});
         nodes.patch(&self.name, &PatchParams::default(), &Patch::Merge(untainted)).await?;
         Ok(())
@@ -73,7 +73,7 @@ impl Registration {
             })
         };
         let processors = thread::available_parallelism().map_or(1, usize::from).to_string();
-        let resources = json!({"cpu": processors, "memory": "8Gi", "pods": MOST_PODS});
+        let resources = json!({"cpu": processors, "memory": "8Gi", "pods": MAX_PODS});
         json!({
             "apiVersion": "v1",
             "kind": "Node",
@@ -97,7 +97,7 @@ impl Registration {
         })
     }
 
-    /// Renews the node's lease for as long as it is polled.
+    /// Renews the node's lease until dropped.
     pub(crate) async fn keep_alive(&self, client: &Client) {
         let leases: Api<Lease> = Api::namespaced(client.clone(), LEASES);
         let apply = PatchParams::apply(MANAGER).force();
@@ -133,7 +133,7 @@ fn info() -> serde_json::Value {
     })
 }
 
-/// The machine's architecture in Go's words.
+/// The machine's architecture as a `GOARCH` value.
 fn architecture() -> &'static str {
     if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" }
 }

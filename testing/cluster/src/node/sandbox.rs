@@ -1,9 +1,8 @@
-//! The namespaces of a pod: processes, network, mounts, host name.
+//! A pod's PID, network, mount and UTS namespaces.
 //!
-//! They live as long as their first process, a shell that waits. It dies with its keeper (`unshare
-//! --kill-child`), the keeper dies with this program (`setpriv --pdeathsig`), and with the first
-//! process of a process namespace the kernel ends all others: whatever way this program ends, nothing
-//! of a pod stays behind.
+//! They last as long as their init process, an idle shell. It dies with its parent (`unshare --kill-child`), which
+//! dies with the node (`setpriv --pdeathsig`). The kernel then kills the rest of the PID namespace, so no process
+//! of a pod survives the node, however the node exits.
 
 use std::{fs, net::Ipv4Addr, process::Stdio};
 
@@ -20,25 +19,25 @@ use super::{
     tools::{self, ToolError},
 };
 
-/// What the first process does: it says when it is there, and waits, and collects orphans.
-const FIRST: &str = r#"hostname "$1" 2>/dev/null; echo ready; while :; do sleep 1000000; done"#;
+/// The init process: it reports that it is ready, then sleeps and reaps orphans.
+const INIT_SCRIPT: &str = r#"hostname "$1" 2>/dev/null; echo ready; while :; do sleep 1000000; done"#;
 
 /// A pod's namespaces.
 #[derive(Debug)]
 pub(crate) struct Sandbox {
-    keeper: Child,
-    /// The first process, as this program sees it.
+    parent: Child,
+    /// The init process's PID in the node's PID namespace.
     first: Pid,
     lease: Option<Lease>,
     host: Ipv4Addr,
 }
 
 impl Sandbox {
-    /// Namespaces for a pod. A pod of the host's network has no network namespace of its own.
+    /// Creates the namespaces. A `hostNetwork` pod gets no network namespace.
     ///
     /// # Errors
-    /// When the kernel refuses, which may be for lack of rights or because the last owner of the
-    /// address has not gone altogether: the next try has another.
+    /// If privileges are missing, or the interface of the address's previous owner still exists. A retry uses
+    /// another address.
     pub(crate) async fn start(name: &str, network: &Network, host_network: bool) -> Result<Self, ToolError> {
         let mut command = Command::new("setpriv");
         command.args([
@@ -51,18 +50,17 @@ impl Sandbox {
             "--fork",
             "--kill-child",
         ]);
-        // What the machine unmounts is unmounted here too: a network namespace that is given up lives on
-        // for as long as anybody has it mounted.
+        // Propagate the host's unmounts, because a deleted network namespace survives while it is mounted anywhere.
         command.args(["--mount-proc", "--propagation", "slave"]);
         if !host_network {
             command.arg("--net");
         }
-        command.args(["sh", "-c", FIRST, "sh", name]).stdin(Stdio::null());
+        command.args(["sh", "-c", INIT_SCRIPT, "sh", name]).stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut keeper = tools::start(&mut command)?;
-        let first = timeout(SANDBOX, first_process(&mut keeper)).await;
+        let mut parent = tools::start(&mut command)?;
+        let first = timeout(SANDBOX, first_process(&mut parent)).await;
         let first = first.map_err(|_| ToolError::failed("unshare", "no namespaces in time"))??;
-        let mut sandbox = Self { keeper, first, lease: None, host: network.host };
+        let mut sandbox = Self { parent, first, lease: None, host: network.host };
         if !host_network {
             let lease = network.lease().ok_or_else(|| ToolError::failed("ip", "no address is left"))?;
             network.attach(first, &lease).await?;
@@ -85,22 +83,22 @@ impl Sandbox {
         command
     }
 
-    /// Ends every process in the namespaces, and them.
+    /// Kills every process in the namespaces, which removes them.
     pub(crate) async fn end(mut self) {
-        // The first process is gone only when all others are (pid_namespaces(7)), and the keeper after it.
+        // The init process exits only after all others (pid_namespaces(7)), and its parent after that.
         if let Err(error) = kill_process(self.first, Signal::KILL) {
             tracing::debug!(%error, "a pod's first process is gone already");
         }
-        if let Err(error) = self.keeper.wait().await {
+        if let Err(error) = self.parent.wait().await {
             tracing::warn!(%error, "a pod's namespaces cannot be waited for");
         }
     }
 }
 
-async fn first_process(keeper: &mut Child) -> Result<Pid, ToolError> {
+async fn first_process(parent: &mut Child) -> Result<Pid, ToolError> {
     let failed = |message: &str| ToolError::failed("unshare", message);
-    let output = keeper.stdout.take().ok_or_else(|| failed("no output"))?;
-    let mut errors = keeper.stderr.take().ok_or_else(|| failed("no output"))?;
+    let output = parent.stdout.take().ok_or_else(|| failed("no output"))?;
+    let mut errors = parent.stderr.take().ok_or_else(|| failed("no output"))?;
     let line = BufReader::new(output).lines().next_line().await;
     if !matches!(line, Ok(Some(line)) if line == "ready") {
         let mut message = String::new();
@@ -109,10 +107,10 @@ async fn first_process(keeper: &mut Child) -> Result<Pid, ToolError> {
             Err(error) => failed(&error.to_string()),
         });
     }
-    keeper.id().and_then(child_of).ok_or_else(|| failed("the first process is gone"))
+    parent.id().and_then(child_of).ok_or_else(|| failed("the first process is gone"))
 }
 
-/// The only child of a process; None while or when there is none.
+/// The only child of a process, if it has one.
 pub(crate) fn child_of(process: u32) -> Option<Pid> {
     let children = fs::read_to_string(format!("/proc/{process}/task/{process}/children")).ok()?;
     Pid::from_raw(children.split_whitespace().next()?.parse().ok()?)

@@ -1,4 +1,4 @@
-//! The node's HTTPS endpoint, which the API server asks for `kubectl logs`.
+//! The node's HTTPS endpoint, from which the API server fetches `kubectl logs`.
 
 use std::{convert::Infallible, io, net::Ipv4Addr, sync::Arc};
 
@@ -28,13 +28,13 @@ use super::logs::{Logs, Owner, Query, Ring};
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-/// Why there is no endpoint.
+/// Why the endpoint cannot be started.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// No port can be had.
+    /// No port could be bound.
     #[error("the node's endpoint: {0}")]
     Bind(#[from] io::Error),
-    /// No certificate can be made.
+    /// The certificate could not be generated.
     #[error("the node's certificate: {0}")]
     Certificate(#[from] rcgen::Error),
     /// The certificate cannot be used.
@@ -42,14 +42,14 @@ pub enum ServerError {
     Tls(#[from] rustls::Error),
 }
 
-/// A port of the node that is listened on.
+/// The endpoint's listener.
 pub(crate) struct Server {
     listener: TcpListener,
     acceptor: TlsAcceptor,
 }
 
 impl Server {
-    /// Binds a free port, under a certificate of its own: the API server asks for no other.
+    /// Binds a free port with a self-signed certificate, which the API server does not verify.
     pub(crate) async fn bind(host: Ipv4Addr) -> Result<Self, ServerError> {
         let listener = TcpListener::bind((host, 0)).await?;
         let certified = rcgen::generate_simple_self_signed([host.to_string()])?;
@@ -65,7 +65,7 @@ impl Server {
         Ok(self.listener.local_addr()?.port())
     }
 
-    /// Answers for as long as it is polled.
+    /// Serves until dropped.
     pub(crate) async fn serve(self, logs: Arc<Logs>) {
         loop {
             match self.listener.accept().await {
@@ -87,17 +87,17 @@ async fn connection(stream: TcpStream, acceptor: TlsAcceptor, logs: Arc<Logs>) {
         Err(error) => return tracing::debug!(%error, "no TLS"),
     };
     let service = service_fn(move |request: Request<Incoming>| {
-        let answer = answer(request.method(), request.uri(), &logs);
-        async move { Ok::<_, Infallible>(answer) }
+        let response = response(request.method(), request.uri(), &logs);
+        async move { Ok::<_, Infallible>(response) }
     });
     if let Err(error) = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await {
         tracing::debug!(%error, "a reader of logs has gone");
     }
 }
 
-/// Source: the kubelet's `/containerLogs/{namespace}/{pod}/{container}`, which the API server's `log`
-/// subresource asks.
-fn answer(method: &Method, uri: &http::Uri, logs: &Logs) -> Response<Body> {
+/// Source: the kubelet's `/containerLogs/{namespace}/{pod}/{container}`, which backs the API server's `log`
+/// subresource.
+fn response(method: &Method, uri: &http::Uri, logs: &Logs) -> Response<Body> {
     if uri.path() == "/healthz" {
         return text(StatusCode::OK, "ok");
     }
@@ -132,7 +132,7 @@ fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     response
 }
 
-/// What is there, and, to a reader that follows, what comes until the run ends.
+/// The buffered lines and, with `follow`, new lines until the run ends.
 fn lines(mut output: watch::Receiver<Ring>, query: Query) -> Response<Body> {
     let (now, next) = {
         let ring = output.borrow_and_update();
@@ -146,7 +146,7 @@ fn lines(mut output: watch::Receiver<Ring>, query: Query) -> Response<Body> {
     Response::new(StreamBody::new(chunks.map(|chunk| Ok(Frame::data(chunk)))).boxed_unsync())
 }
 
-/// The lines that have come since, once there are some; None when the run has ended.
+/// Waits for new lines. `None` when the run has ended.
 async fn following(
     (mut output, query, next): (watch::Receiver<Ring>, Query, usize),
 ) -> Option<(Bytes, (watch::Receiver<Ring>, Query, usize))> {

@@ -1,4 +1,4 @@
-//! What a pod takes from the API: Secrets, ConfigMaps and tokens of its service account.
+//! A pod's inputs from the API server: Secrets, ConfigMaps and service account tokens.
 
 mod named;
 mod tokens;
@@ -26,10 +26,10 @@ impl fmt::Display for Source {
     }
 }
 
-/// A token that a pod asks for.
+/// A service account token that a pod requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Claim {
-    /// None: the API server's own.
+pub(crate) struct TokenSpec {
+    /// `None` means the API server's own audience.
     pub(crate) audience: Option<String>,
     /// Lifetime in seconds.
     pub(crate) seconds: i64,
@@ -38,18 +38,18 @@ pub(crate) struct Claim {
 /// The entries of a Secret or ConfigMap.
 pub(crate) type Entries = BTreeMap<String, Vec<u8>>;
 
-/// What is known of everything that a pod names.
+/// The current contents of everything that a pod references.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inputs {
-    /// An entry that is absent was not asked for yet; None is known not to exist.
+    /// A missing entry has not been read yet; `None` means that the object does not exist.
     pub(crate) sources: BTreeMap<Source, Option<Arc<Entries>>>,
     /// Tokens that were issued.
-    pub(crate) tokens: BTreeMap<Claim, String>,
+    pub(crate) tokens: BTreeMap<TokenSpec, String>,
 }
 
-/// Why a pod or container waits for what it names.
+/// The input that a pod or container is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Lacking {
+pub(crate) enum MissingInput {
     #[error("{0} is not read yet")]
     Unread(Source),
     #[error("{0} not found")]
@@ -61,23 +61,28 @@ pub(crate) enum Lacking {
 }
 
 impl Inputs {
-    /// The entries of what a pod names; None where it is optional and does not exist.
-    pub(crate) fn entries(&self, source: &Source, optional: bool) -> Result<Option<&Entries>, Lacking> {
+    /// The entries of a Secret or ConfigMap; `None` if it is optional and does not exist.
+    pub(crate) fn entries(&self, source: &Source, optional: bool) -> Result<Option<&Entries>, MissingInput> {
         match self.sources.get(source) {
-            None => Err(Lacking::Unread(source.clone())),
+            None => Err(MissingInput::Unread(source.clone())),
             Some(Some(entries)) => Ok(Some(entries)),
             Some(None) if optional => Ok(None),
-            Some(None) => Err(Lacking::Source(source.clone())),
+            Some(None) => Err(MissingInput::Source(source.clone())),
         }
     }
 
     /// One entry; None where it is optional and does not exist.
-    pub(crate) fn entry(&self, source: &Source, key: &str, optional: bool) -> Result<Option<&[u8]>, Lacking> {
+    pub(crate) fn entry(
+        &self,
+        source: &Source,
+        key: &str,
+        optional: bool,
+    ) -> Result<Option<&[u8]>, MissingInput> {
         let entry = self.entries(source, optional)?.and_then(|entries| entries.get(key));
         match entry {
             Some(value) => Ok(Some(value)),
             None if optional => Ok(None),
-            None => Err(Lacking::Key(source.clone(), key.to_owned())),
+            None => Err(MissingInput::Key(source.clone(), key.to_owned())),
         }
     }
 }

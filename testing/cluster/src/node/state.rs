@@ -1,4 +1,4 @@
-//! What the node knows of a pod while it runs it.
+//! The node's runtime state of a pod.
 
 use std::{collections::BTreeMap, net::Ipv4Addr};
 
@@ -8,53 +8,53 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
 /// Everything that a pod's status is computed from, besides the pod itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct State {
-    /// When the node took the pod on.
+    /// When the node accepted the pod.
     pub(crate) start: Timestamp,
     /// None until the pod has its namespaces.
     pub(crate) address: Option<Ipv4Addr>,
-    /// How far the volumes and namespaces are.
+    /// Whether the volumes and namespaces are ready.
     pub(crate) preparation: Preparation,
     /// The containers and init containers by name.
-    pub(crate) containers: BTreeMap<String, Report>,
+    pub(crate) containers: BTreeMap<String, ContainerRecord>,
 }
 
-/// What has to be there before the first container.
+/// Whether the prerequisites of the first container are met.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Preparation {
-    /// Something is not there, in words for a person.
+    /// Something is missing, as described by the message.
     Waiting(String),
-    /// All is there.
-    Whole,
+    /// Everything is ready.
+    Ready,
 }
 
-/// What the node knows of a container.
+/// The runtime state of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Report {
+pub(crate) struct ContainerRecord {
     pub(crate) phase: Phase,
-    /// How the run before ended.
-    pub(crate) last: Option<Ended>,
+    /// How the previous run ended.
+    pub(crate) last: Option<Termination>,
     pub(crate) restarts: i32,
     /// Its startup probe succeeded, or it has none.
     pub(crate) started: bool,
     pub(crate) ready: bool,
-    /// Names the run.
+    /// The container ID of the run.
     pub(crate) id: Option<String>,
     /// It will not be started again.
-    pub(crate) over: bool,
+    pub(crate) finished: bool,
 }
 
-/// Where a container is in its life.
+/// A container's lifecycle state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Waiting { reason: &'static str, message: String },
     Running { since: Timestamp },
-    Ended(Ended),
+    Termination(Termination),
 }
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ended {
-    /// The exit status; 128 and the signal's number where a signal ended it.
+pub(crate) struct Termination {
+    /// The exit code, or 128 plus the number of the signal that killed it.
     pub(crate) code: i32,
     pub(crate) signal: Option<i32>,
     pub(crate) reason: &'static str,
@@ -64,15 +64,14 @@ pub(crate) struct Ended {
     pub(crate) id: String,
 }
 
-impl Ended {
+impl Termination {
     pub(crate) fn succeeded(&self) -> bool {
         self.code == 0
     }
 }
 
 impl State {
-    /// The state of a pod that is taken on. Where it ran before, under a node that ended, its containers
-    /// are restarts.
+    /// The initial state of a pod. Containers that ran under a previous node count as restarted.
     pub(crate) fn new(pod: &Pod, now: Timestamp) -> Self {
         let status = pod.status.as_ref();
         let before = |name: &str| {
@@ -91,7 +90,7 @@ impl State {
         let init = init.into_iter().map(|container| (container, "ContainerCreating"));
         let main = spec.containers.into_iter().map(|container| (container, first));
         let report = |(container, reason): (Container, _)| {
-            let report = Report::new(reason, before(&container.name));
+            let report = ContainerRecord::new(reason, before(&container.name));
             (container.name, report)
         };
         let containers = init.chain(main).map(report).collect();
@@ -100,7 +99,7 @@ impl State {
     }
 }
 
-impl Report {
+impl ContainerRecord {
     fn new(reason: &'static str, before: Option<&ContainerStatus>) -> Self {
         let ran = before.filter(|status| status.container_id.is_some());
         Self {
@@ -110,7 +109,7 @@ impl Report {
             started: false,
             ready: false,
             id: None,
-            over: false,
+            finished: false,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A pod's status, computed from what the node knows of it.
+//! Computes a pod's status from its runtime state.
 
 mod conditions;
 mod containers;
@@ -12,11 +12,11 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::Time,
 };
 
-use super::state::{Phase, Report, State};
+use super::state::{ContainerRecord, Phase, State};
 
 pub(crate) use writing::{keep, write};
 
-/// The status of a pod at a time; a condition that is as before keeps its time.
+/// The pod's status at `now`. An unchanged condition keeps its transition time.
 fn status(pod: &Pod, before: &[PodCondition], state: &State, host: Ipv4Addr, now: Timestamp) -> PodStatus {
     let spec = pod.spec.clone().unwrap_or_default();
     let statuses = |containers: &[Container]| {
@@ -40,14 +40,14 @@ fn status(pod: &Pod, before: &[PodCondition], state: &State, host: Ipv4Addr, now
     }
 }
 
-/// The API's times have no fractions.
+/// API timestamps have no fractional seconds.
 fn whole_seconds(time: Timestamp) -> Time {
     Time(Timestamp::from_second(time.as_second()).unwrap_or(time))
 }
 
 /// Source: `PodStatus.phase` field documentation.
 fn phase(spec: &PodSpec, state: &State) -> &'static str {
-    let reports = |containers: &[Container]| -> Vec<&Report> {
+    let reports = |containers: &[Container]| -> Vec<&ContainerRecord> {
         containers.iter().filter_map(|container| state.containers.get(&container.name)).collect()
     };
     let main = reports(&spec.containers);
@@ -55,29 +55,30 @@ fn phase(spec: &PodSpec, state: &State) -> &'static str {
     if init.iter().any(|report| failed(report)) {
         return "Failed";
     }
-    if !main.is_empty() && main.iter().all(|report| report.over) {
+    if !main.is_empty() && main.iter().all(|report| report.finished) {
         return if main.iter().any(|report| failed(report)) { "Failed" } else { "Succeeded" };
     }
-    let ran = |report: &&Report| !matches!(report.phase, Phase::Waiting { .. }) || report.last.is_some();
+    let ran =
+        |report: &&ContainerRecord| !matches!(report.phase, Phase::Waiting { .. }) || report.last.is_some();
     if main.iter().any(ran) { "Running" } else { "Pending" }
 }
 
-/// Whether a container has ended for good and badly.
-fn failed(report: &Report) -> bool {
-    report.over && matches!(&report.phase, Phase::Ended(ended) if !ended.succeeded())
+/// Whether a container has failed and will not be restarted.
+fn failed(report: &ContainerRecord) -> bool {
+    report.finished && matches!(&report.phase, Phase::Termination(ended) if !ended.succeeded())
 }
 
-/// Whether a container of the init containers stays (`Container.restartPolicy` Always: a sidecar).
+/// Whether an init container is a sidecar (`Container.restartPolicy: Always`).
 pub(crate) fn is_sidecar(container: &Container) -> bool {
     container.restart_policy.as_deref() == Some("Always")
 }
 
 /// Whether an init container lets the next one start.
-pub(crate) fn is_passed(container: &Container, report: &Report) -> bool {
+pub(crate) fn is_passed(container: &Container, report: &ContainerRecord) -> bool {
     if is_sidecar(container) {
         report.started
     } else {
-        matches!(&report.phase, Phase::Ended(ended) if ended.succeeded())
+        matches!(&report.phase, Phase::Termination(ended) if ended.succeeded())
     }
 }
 
@@ -86,7 +87,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::node::state::{Ended, Preparation};
+    use crate::node::state::{Preparation, Termination};
 
     fn pod() -> Pod {
         serde_json::from_value(json!({
@@ -104,7 +105,7 @@ mod tests {
     }
 
     fn ended(code: i32) -> Phase {
-        Phase::Ended(Ended {
+        Phase::Termination(Termination {
             code,
             signal: None,
             reason: if code == 0 { "Completed" } else { "Error" },
@@ -121,14 +122,14 @@ mod tests {
         state
     }
 
-    fn set(state: &mut State, name: &str, change: impl FnOnce(&mut Report)) {
+    fn set(state: &mut State, name: &str, change: impl FnOnce(&mut ContainerRecord)) {
         change(state.containers.get_mut(name).unwrap());
     }
 
     fn running(state: &mut State, ready: bool) {
-        state.preparation = Preparation::Whole;
+        state.preparation = Preparation::Ready;
         state.address = Some(Ipv4Addr::new(10, 244, 0, 7));
-        set(state, "first", |report| (report.phase, report.over) = (ended(0), true));
+        set(state, "first", |report| (report.phase, report.finished) = (ended(0), true));
         for name in ["a", "b"] {
             set(state, name, |report| {
                 report.phase = Phase::Running { since: at(30) };
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_pod_is_pending_and_says_what_it_waits_for() {
+    fn a_new_pod_is_pending_and_reports_what_is_missing() {
         let waiting = Preparation::Waiting("volume \"v\": secret \"s\" not found".to_owned());
         let status = compute(&state(|state| state.preparation = waiting));
         assert_eq!(status["phase"], "Pending");
@@ -198,16 +199,16 @@ mod tests {
 
     #[test]
     fn the_phase_follows_from_how_containers_ended() {
-        let over = |a, b| {
+        let finished = |a, b| {
             compute(&state(|state| {
                 running(state, false);
-                set(state, "a", |report| (report.phase, report.over) = (ended(a), true));
-                set(state, "b", |report| (report.phase, report.over) = (ended(b), true));
+                set(state, "a", |report| (report.phase, report.finished) = (ended(a), true));
+                set(state, "b", |report| (report.phase, report.finished) = (ended(b), true));
             }))["phase"]
                 .clone()
         };
-        assert_eq!(over(0, 0), "Succeeded");
-        assert_eq!(over(0, 1), "Failed");
+        assert_eq!(finished(0, 0), "Succeeded");
+        assert_eq!(finished(0, 1), "Failed");
         let crashed = compute(&state(|state| {
             running(state, false);
             set(state, "a", |report| report.phase = ended(1));
@@ -215,7 +216,7 @@ mod tests {
         assert_eq!(crashed["phase"], "Running", "it will be started again");
         assert_eq!(crashed["containerStatuses"][0]["state"]["terminated"]["exitCode"], 1);
         let init = compute(&state(|state| {
-            set(state, "first", |report| (report.phase, report.over) = (ended(2), true));
+            set(state, "first", |report| (report.phase, report.finished) = (ended(2), true));
         }));
         assert_eq!(init["phase"], "Failed");
     }
@@ -234,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_under_a_node_before_is_a_restart() {
+    fn a_container_that_ran_under_a_previous_node_counts_as_restarted() {
         let mut pod = pod();
         let before = json!({"containerStatuses": [
             {"name": "a", "image": "i", "imageID": "", "ready": true, "restartCount": 2, "containerID": "process://x"},

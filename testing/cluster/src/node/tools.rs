@@ -7,19 +7,19 @@ use tokio::{
     process::{Child, Command},
 };
 
-/// A tool that did not do what it was asked.
+/// A system tool failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ToolError {
-    /// It cannot be started, or talked to.
+    /// It could not be started, or I/O with it failed.
     #[error("{tool}: {cause}")]
     Start {
         /// Its name.
         tool: String,
-        /// Why.
+        /// The I/O error.
         #[source]
         cause: io::Error,
     },
-    /// It says that it failed.
+    /// It reported a failure.
     #[error("{tool}: {message}")]
     Failed {
         /// Its name.
@@ -35,7 +35,7 @@ impl ToolError {
     }
 }
 
-/// Runs a tool to its end, with a text as its standard input, and gives its standard output.
+/// Runs a tool with `input` on stdin and returns its stdout.
 pub(crate) async fn run(command: &mut Command, input: &str) -> Result<String, ToolError> {
     let tool = command.as_std().get_program().to_string_lossy().into_owned();
     let broken = |cause| ToolError::Start { tool: tool.clone(), cause };
@@ -52,7 +52,7 @@ pub(crate) async fn run(command: &mut Command, input: &str) -> Result<String, To
     Err(ToolError::Failed { tool, message })
 }
 
-/// Starts a tool that runs on, and dies with this program at the latest.
+/// Starts a long-running tool, which is killed when the `Child` is dropped.
 pub(crate) fn start(command: &mut Command) -> Result<Child, ToolError> {
     let tool = command.as_std().get_program().to_string_lossy().into_owned();
     command.kill_on_drop(true).spawn().map_err(|cause| ToolError::Start { tool, cause })

@@ -1,8 +1,8 @@
-//! Volumes: what a pod's volumes hold, and the folders that hold it.
+//! Pod volumes: their contents and their directories.
 
 mod content;
-mod keeping;
 mod projection;
+mod sync;
 mod writing;
 
 use std::path::PathBuf;
@@ -10,21 +10,21 @@ use std::path::PathBuf;
 use k8s_openapi::api::core::v1::Volume;
 
 pub(crate) use content::files;
-pub(crate) use keeping::{keep, place};
 pub(crate) use projection::{Projection, projections};
+pub(crate) use sync::{keep, place};
 
 /// Where a volume's files come from.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Kind {
-    /// Files from the API, which follow its changes.
+    /// Files projected from API objects, updated when those change.
     Files(Vec<Projection>),
-    /// A folder that starts empty and lives as long as the pod.
+    /// An `emptyDir`.
     Empty,
-    /// A path of the machine.
+    /// A `hostPath`.
     Host(PathBuf),
 }
 
-/// The kind of a volume; None where this node has no such volumes.
+/// The kind of a volume; `None` if it is not supported.
 pub(crate) fn kind(volume: &Volume) -> Option<Kind> {
     if volume.empty_dir.is_some() {
         return Some(Kind::Empty);

@@ -1,4 +1,4 @@
-//! The Helm chart: what its releases are made of.
+//! The objects that the Helm chart renders.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -14,7 +14,7 @@ fn read(text: &str) -> Objects {
     documents.filter(|document| !document.is_null()).map(named).collect()
 }
 
-/// The plain manifests of `deploy/`, without the namespace: Helm makes that.
+/// The plain manifests in `deploy/`, without the Namespace, which Helm creates.
 fn plain(files: &[&str]) -> Objects {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
     let texts = files.iter().map(|file| fs::read_to_string(folder.join(file)).unwrap());
@@ -25,7 +25,7 @@ fn rendered(release: &str, namespace: &str, values: &str) -> Objects {
     read(&chart::render(release, namespace, values).unwrap())
 }
 
-/// The labels by which Helm finds what is its own.
+/// The labels that Helm uses to track its objects.
 const HELMS: [&str; 4] = [
     "helm.sh/chart",
     "app.kubernetes.io/managed-by",
@@ -33,7 +33,7 @@ const HELMS: [&str; 4] = [
     "app.kubernetes.io/version",
 ];
 
-/// The same without Helm's labels, each of which every object has.
+/// Removes Helm's labels, asserting that every object has them all.
 fn without_helms_labels(mut objects: Objects) -> Objects {
     for (name, object) in &mut objects {
         let metadata = object["metadata"].as_object_mut().unwrap();
@@ -54,10 +54,10 @@ fn arguments(objects: &Objects, release: &str) -> Vec<String> {
     arguments.as_array().unwrap().iter().map(|argument| argument.as_str().unwrap().to_owned()).collect()
 }
 
-/// A release of the name that `deploy/` uses is what `deploy/` holds, for fleets of Envoys (the default), fleets of our own
-/// proxies and the data plane in the controller.
+/// A release with the name that `deploy/` uses equals `deploy/`, for Envoy fleets (the default), native fleets and
+/// embedded mode.
 #[test]
-fn a_release_is_what_the_plain_manifests_are() {
+fn a_default_release_equals_the_plain_manifests() {
     if !portcullis_golang::is_usable() {
         return;
     }
@@ -72,10 +72,10 @@ fn a_release_is_what_the_plain_manifests_are() {
     }
 }
 
-/// A release of another name in another namespace has nothing in common with the first but what is meant by its own names: its
-/// controllers are told the names of their Lease, Secret and Service, and are given the rights to them.
+/// A release with another name and namespace shares no object with the first. Its controllers are configured with
+/// their own Lease, Secret and Service, and have permission to use them.
 #[test]
-fn releases_stand_side_by_side() {
+fn two_releases_do_not_conflict() {
     if !portcullis_golang::is_usable() {
         return;
     }
@@ -115,7 +115,7 @@ fn releases_stand_side_by_side() {
     }
 }
 
-/// A release that says everything.
+/// Values that set every option.
 const VALUES: &str = "
 image: {repository: registry.example/portcullis, tag: 9.9.9, pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
@@ -136,7 +136,7 @@ podDisruptionBudget: {create: true}
 gatewayClass: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: a, name: b}}
 ";
 
-/// Each value has the effect that values.yaml says.
+/// Each value has the effect documented in values.yaml.
 #[test]
 fn values_have_their_effect() {
     if !portcullis_golang::is_usable() {
@@ -182,9 +182,9 @@ fn values_have_their_effect() {
     assert_eq!(arguments(&made, "portcullis"), expected);
 }
 
-/// A class of one's own takes the place of the chart's, and a pool that of the node's addresses.
+/// The GatewayClass can be omitted, and an address pool replaces the node's addresses.
 #[test]
-fn what_is_made_otherwise_is_left_out() {
+fn optional_parts_can_be_replaced() {
     if !portcullis_golang::is_usable() {
         return;
     }
@@ -201,9 +201,9 @@ fn what_is_made_otherwise_is_left_out() {
     );
 }
 
-/// A value that the chart does not have, or that it cannot put into effect, is refused by its name.
+/// An unknown or invalid value is rejected with its name.
 #[test]
-fn values_that_are_wrong_are_refused() {
+fn invalid_values_are_rejected() {
     if !portcullis_golang::is_usable() {
         return;
     }

@@ -1,11 +1,13 @@
-//! The controller against a real API server: what it says, when it writes, and what it makes of faults.
+//! The controller against a real API server: its statuses, its writes and its handling of faults.
 
 mod audit;
 mod certificates;
 mod chart;
 mod churn;
 mod client;
-mod definitions;
+mod crds;
+mod envoy_pods;
+mod fixture;
 mod fleet_files;
 mod fleet_replicas;
 mod fleet_rights;
@@ -18,18 +20,16 @@ mod leaders;
 mod listener_filters;
 mod many;
 mod native_fleets;
+mod other_controllers;
 mod outages;
-mod pods_of_fleets;
 mod policies;
 mod quickstart;
-mod quiet;
+mod redundant_writes;
 mod releases;
 mod restarts;
 mod rights;
-mod rivals;
 mod routability;
 mod site;
-mod stage;
 mod trust_bundles;
 mod tunnels;
 mod verbs;

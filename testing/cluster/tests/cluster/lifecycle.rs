@@ -1,4 +1,4 @@
-//! Clusters start, answer, survive what tests do to them, and leave nothing behind.
+//! Test clusters start, survive fault injection, and clean up after themselves.
 
 use std::process::Command;
 
@@ -15,12 +15,13 @@ fn options(name: &str, bundle: Option<Bundle>) -> Options {
     Options { name: format!("{name}-{}", std::process::id()), bundle }
 }
 
-/// Two clusters at once share nothing, and with the values that hold them their networks and folders go.
+/// Two clusters share nothing, and dropping one removes its network and directory.
 #[tokio::test]
 async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     if !is_possible() {
         return;
     }
+    let _exclusive = crate::shared::exclusive().await;
     let standard = Bundle { channel: Channel::Standard, ..Bundle::default() };
     let one = Cluster::start(options("one", Some(standard))).await.unwrap();
     let other = Cluster::start(options("other", None)).await.unwrap();
@@ -49,12 +50,13 @@ async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     assert!(others.get("default").await.is_ok(), "the other cluster goes on");
 }
 
-/// A watch that names a version from before a compaction is told so by an API server that has no memory of it.
+/// After a restart, a watch from a resource version before the compaction gets 410 Gone.
 #[tokio::test]
 async fn a_restarted_api_server_keeps_objects_and_forgets_compacted_history() {
     if !is_possible() {
         return;
     }
+    let _exclusive = crate::shared::exclusive().await;
     let mut cluster = Cluster::start(options("faults", None)).await.unwrap();
     let client = cluster.client().await.unwrap();
     let maps: Api<ConfigMap> = Api::default_namespaced(client);

@@ -12,3 +12,4 @@ mod chart;
 mod controller;
 mod lifecycle;
 mod node;
+mod shared;

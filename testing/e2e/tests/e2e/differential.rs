@@ -29,7 +29,7 @@ use fastrand::Rng;
 use portcullis_e2e::{Portcullis, files};
 
 use client::Client;
-use expected::Meaning;
+use expected::Resolved;
 use resources::Site;
 
 /// Resource sets, and requests per set: 30,000 cases, of which the oracle checks over 20,000.
@@ -66,7 +66,7 @@ fn both_engines_behave_identically() {
     for round in (1..).take_while(|round| *round <= rounds || Instant::now() < end) {
         let resources = site.draw(&mut random, round);
         files::replace(&file, &resources);
-        let meaning = Meaning::of(&resources);
+        let meaning = Resolved::of(&resources);
         let mut clients = [NATIVE, ENVOY].map(|ip| Client::of_round(ip, &site, round));
         for _ in 0..REQUESTS {
             let request = requests::draw(&mut random);

@@ -13,7 +13,7 @@ use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
 /// A generous timeout.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An Envoy with a low limit on the size of regular expressions.
 const STRICT: &str = "
@@ -87,7 +87,7 @@ impl World {
 
     /// Waits until paths are answered with these statuses, all at once.
     fn wait_for_statuses<const N: usize>(&self, expected: [(&str, u16); N]) {
-        wait_within(PATIENCE, &format!("statuses {expected:?}"), || {
+        wait_within(TIMEOUT, &format!("statuses {expected:?}"), || {
             let statuses = expected.map(|(path, _)| (path, self.status(path)));
             if statuses == expected { Ok(()) } else { Err(format!("{statuses:?}")) }
         });
@@ -95,7 +95,7 @@ impl World {
 
     /// Waits for a line of the log that has all of these in it.
     fn logged(&self, parts: &[&str]) {
-        wait_within(PATIENCE, &format!("a log line with {parts:?}"), || {
+        wait_within(TIMEOUT, &format!("a log line with {parts:?}"), || {
             let log = fs::read_to_string(&self.log).unwrap();
             if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) {
                 Ok(())
@@ -206,7 +206,7 @@ fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
         Some(http::Connection::over(StreamOwned::new(tls, stream)).get(name, "/").ok()?.status)
     };
     let wait_for_statuses = |expected: [Option<u16>; 2]| {
-        wait_within(PATIENCE, &format!("statuses {expected:?}"), || {
+        wait_within(TIMEOUT, &format!("statuses {expected:?}"), || {
             if ["a.test", "b.test"].map(status) == expected {
                 Ok(())
             } else {

@@ -3,13 +3,13 @@
 use std::fs;
 use std::process::Command;
 
-use portcullis_e2e::governed::{self, Governed, tracing};
+use portcullis_e2e::governed::{self, ConfiguredGateway, tracing};
 use portcullis_e2e::program::output;
 use portcullis_e2e::{Collector, http};
 
 /// `None` if Envoy is unavailable.
-fn by_envoy(settings: &str, others: &str) -> Option<Governed> {
-    Some(Governed::by(Some(&portcullis_envoy::for_test()?), settings, others))
+fn by_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
+    Some(ConfiguredGateway::by(Some(&portcullis_envoy::for_test()?), settings, others))
 }
 
 /// Denied calls are counted by service and method only if the statistics filter runs before authorization.
@@ -22,7 +22,7 @@ fn filter_order_moves_filters() {
     {
         let Some(world) = by_envoy(&settings, "") else { return };
         let call = "Content-Type: application/grpc\r\n";
-        assert_eq!(world.asked("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
+        assert_eq!(world.get("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
         let metrics = world.metrics_with("envoy_cluster_ext_authz_error{");
         assert_eq!(metrics.contains(refused), is_counted, "{settings}: {metrics}");
     }
@@ -40,7 +40,7 @@ fn only_enabled_statistics_exist() {
         let Some(world) = by_envoy(&format!("{{telemetry: {{metrics: {{{chosen}: true}}}}}}"), "") else {
             return;
         };
-        assert_eq!(world.asked("/x", "").status, 200);
+        assert_eq!(world.get("/x", "").status, 200);
         for (kind, metric) in kinds {
             if kind == chosen {
                 world.metrics_with(metric);
@@ -57,7 +57,7 @@ fn only_matching_metrics_are_kept() {
     let settings = "{telemetry: {metrics: {matches: [{type: Prefix, value: http.http.}, {type: RegularExpression, \
                     value: \"server\\\\.(live|state)\"}]}}}";
     let Some(world) = by_envoy(settings, "") else { return };
-    assert_eq!(world.asked("/x", "").status, 200);
+    assert_eq!(world.get("/x", "").status, 200);
     let metrics = world.metrics_with("envoy_http_downstream_rq_total{");
     for (metric, is_kept) in [
         ("envoy_server_live{", true),
@@ -84,7 +84,7 @@ fn metrics_exposition_follows_its_settings() {
         let settings = format!(
             "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"
         );
-        let world = Governed::by(engine, &settings, "");
+        let world = ConfiguredGateway::by(engine, &settings, "");
         let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
         let url = format!("http://{}/metrics", world.running.admin);
         let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
@@ -93,7 +93,7 @@ fn metrics_exposition_follows_its_settings() {
         assert!(world.metrics().contains(metric));
     }
     for engine in [ours, envoy] {
-        let world = Governed::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
+        let world = ConfiguredGateway::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
         let status = |path| world.running.admin_get(path).unwrap().status;
         assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
     }
@@ -106,8 +106,8 @@ fn spans_go_to_zipkin() {
     let settings =
         tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
     let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    world.ask_often("/x", "");
-    let told = collector.until(|told| told.path == "/api/v2/spans" && told.says("\"SERVER\""));
+    world.get_ten_times("/x", "");
+    let told = collector.until(|told| told.path == "/api/v2/spans" && told.contains("\"SERVER\""));
     let spans: serde_json::Value = serde_json::from_slice(&told.last().unwrap().body).unwrap();
     assert_eq!(spans[0]["traceId"].as_str().map(str::len), Some(32), "{spans}");
     assert!(spans.as_array().unwrap().iter().all(|span| span.get("shared").is_none()), "{spans}");
@@ -119,9 +119,9 @@ fn spans_go_to_datadog() {
     let collector = Collector::http();
     let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
     let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    world.ask_often("/x", "");
-    let told = collector.until(|told| told.path.ends_with("/traces") && told.says("for /x"));
-    assert!(told.last().unwrap().says("shop"));
+    world.get_ten_times("/x", "");
+    let told = collector.until(|told| told.path.ends_with("/traces") && told.contains("for /x"));
+    assert!(told.last().unwrap().contains("shop"));
 }
 
 /// `translate` can print this configuration.
@@ -163,7 +163,7 @@ fn telemetry_configuration_can_be_printed() {
 #[test]
 fn a_collector_that_is_not_there_breaks_nothing() {
     let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
-    world.ask_often("/x", "");
+    world.get_ten_times("/x", "");
 }
 
 /// If so configured, the fifteenth character of a request ID marks a traced request, and sampling is derived from
@@ -183,16 +183,16 @@ fn request_ids_mark_and_decide_tracing() {
 }
 
 /// Sends requests with these request ID settings until the collector receives a span, if one is expected.
-fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Answer> {
+fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Response> {
     let collector = Collector::grpc();
     let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");
     let settings = tracing("type: OpenTelemetry", shares).replace("{telemetry: {", &identified);
     let world = by_envoy(&settings, &collector.backend("collector"))?;
-    world.ask_often("/x", "");
+    world.get_ten_times("/x", "");
     if let Some(text) = told {
-        let _ = collector.until(|told| told.says(text));
+        let _ = collector.until(|told| told.contains(text));
     }
-    Some(world.asked("/x", ""))
+    Some(world.get("/x", ""))
 }
 
 /// Logs are sent to services by both protocols, where their conditions hold.
@@ -210,8 +210,8 @@ fn access_logs_are_sent_to_services() {
              resourceAttributes: {{region: north}}}}}}]}}]}}}}}}"
     );
     let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    assert_eq!(world.asked("/x", "X-Who: somebody\r\n").status, 200);
-    assert_eq!(world.asked("/none", "X-Who: stranger\r\n").status, 404);
+    assert_eq!(world.get("/x", "X-Who: somebody\r\n").status, 200);
+    assert_eq!(world.get("/none", "X-Who: stranger\r\n").status, 404);
     let of_envoy = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";
     let of_records = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
     let mut wanted = [
@@ -223,11 +223,11 @@ fn access_logs_are_sent_to_services() {
     let left = std::cell::RefCell::new(&mut wanted);
     let told = collector.until(|told| {
         let mut left = left.borrow_mut();
-        left.retain(|(path, one, other)| !(told.path == *path && told.says(one) && told.says(other)));
+        left.retain(|(path, one, other)| !(told.path == *path && told.contains(one) && told.contains(other)));
         left.is_empty()
     });
-    let of_shop: Vec<_> = told.iter().filter(|told| told.says("shop-log")).collect();
-    assert!(of_shop.iter().all(|told| !told.says("somebody")), "only failures are sent");
+    let of_shop: Vec<_> = told.iter().filter(|told| told.contains("shop-log")).collect();
+    assert!(of_shop.iter().all(|told| !told.contains("somebody")), "only failures are sent");
     let records: Vec<_> = told.iter().filter(|told| told.path == of_records).collect();
-    assert!(records.iter().all(|told| told.says("north") && told.headers.contains("x-key: k1\n")));
+    assert!(records.iter().all(|told| told.contains("north") && told.headers.contains("x-key: k1\n")));
 }

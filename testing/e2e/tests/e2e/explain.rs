@@ -123,7 +123,7 @@ fn done(connection: &mut Connection<std::net::TcpStream>, request: &Request) -> 
     connection.send(head.as_bytes()).unwrap();
     let answer =
         connection.receive(&request.method).unwrap_or_else(|cause| panic!("{}: {cause}", request.line()));
-    Verdict::met(&answer)
+    Verdict::observed(&answer)
 }
 
 fn said(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdict {
@@ -137,5 +137,5 @@ fn said(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdi
     let output = program::output(&words);
     let said: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|_| panic!("{words:?}: {}", String::from_utf8_lossy(&output.stderr)));
-    Verdict::foretold(&said, done)
+    Verdict::predicted(&said, done)
 }

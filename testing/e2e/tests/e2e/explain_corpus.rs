@@ -1,10 +1,10 @@
-//! `explain` and the proxy agree where rules collide: every request of a corpus is asked of both.
+//! `explain` and the proxy agree on overlapping rules, for every request of a corpus.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use portcullis_e2e::http::{Answer, Connection};
+use portcullis_e2e::http::{Connection, Response};
 use portcullis_e2e::verdict::WHY;
 use portcullis_e2e::{Portcullis, Verdict, ports, program, verdict};
 use serde_json::Value;
@@ -41,7 +41,7 @@ const TARGETS: [&str; 19] = [
 const HEADERS: [&[&str]; 3] = [&[], &["X-Want: 1"], &["X-Want: 1", "X-Want: 2"]];
 
 #[test]
-fn every_response_is_the_one_that_explain_predicted() {
+fn every_response_is_the_one_that_explain_predicts() {
     let folder = tempfile::tempdir().unwrap();
     let (port, backend) = (ports::free(), ports::free());
     let _echo = Portcullis::documented(&format!("echo 127.0.0.1:{backend}"));
@@ -53,16 +53,20 @@ fn every_response_is_the_one_that_explain_predicted() {
     let post = HOSTS.iter().map(|host| ("POST", *host, "/prefix/x"));
     for (method, host, target) in get.chain(post) {
         for headers in HEADERS {
-            let foretold = explain(folder.path(), port, method, host, target, headers);
+            let predicted = explain(folder.path(), port, method, host, target, headers);
             let answer = ask(port, method, host, target, headers);
-            let met = Verdict::met(&answer);
-            assert_ne!(met.outcome, verdict::DOWN);
-            assert_eq!(Verdict::foretold(&foretold, &met), met, "foretold {foretold:#}\nmet {answer:?}");
-            let kind = format!("{} {}", foretold["outcome"], foretold["reason"]);
+            let observed = Verdict::observed(&answer);
+            assert_ne!(observed.outcome, verdict::DOWN);
+            assert_eq!(
+                Verdict::predicted(&predicted, &observed),
+                observed,
+                "foretold {predicted:#}\nmet {answer:?}"
+            );
+            let kind = format!("{} {}", predicted["outcome"], predicted["reason"]);
             *outcomes.entry(kind).or_default() += 1;
         }
     }
-    let met: Vec<&str> = outcomes.keys().map(String::as_str).collect();
+    let observed: Vec<&str> = outcomes.keys().map(String::as_str).collect();
     let expected = [
         "\"forward\" \"no_endpoint\"",
         "\"forward\" null",
@@ -73,10 +77,10 @@ fn every_response_is_the_one_that_explain_predicted() {
         "\"respond\" \"backend_invalid\"",
         "\"respond\" \"filter_unresolved\"",
     ];
-    assert_eq!(met, expected, "{outcomes:?}");
+    assert_eq!(observed, expected, "{outcomes:?}");
 }
 
-fn ask(port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> Answer {
+fn ask(port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> Response {
     let mut connection = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
     let mut head = format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\n{WHY}: 1\r\n");
     headers.iter().for_each(|header| head.push_str(&format!("{header}\r\n")));

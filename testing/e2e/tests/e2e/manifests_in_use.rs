@@ -1,4 +1,4 @@
-//! Manifests as people have them are served by both engines, or `check`, `explain` and the log name the true cause.
+//! Real-world manifests are served by both engines, or `check`, `explain` and the log name the actual cause.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -126,7 +126,7 @@ spec:
 }
 
 #[test]
-fn a_tcp_route_is_served_behind_terminated_tls_with_a_chain_that_was_pasted_together() {
+fn a_tcp_route_is_served_behind_terminated_tls_with_a_concatenated_chain() {
     let (backend, authority) = (Backend::named("a"), TestCa::default());
     let pair = authority.issue(&["a.test", "127.0.0.1"]);
     let chain = format!("\u{feff}{}{}", pair.certificate.trim_end(), authority.pem());
@@ -141,7 +141,7 @@ fn a_tcp_route_is_served_behind_terminated_tls_with_a_chain_that_was_pasted_toge
         let folder = Folder::with(&format!("{gateway}{route}{service}{}", secret(&chain, &pair.key)));
         assert_eq!(folder.check(&[]), (0, vec![]));
         let _running = folder.run(engine.as_ref());
-        // To an address a client sends no server name.
+        // A client sends no SNI to an IP address.
         for name in ["a.test", "127.0.0.1"] {
             let mut tls =
                 ClientConnection::new(authority.client(&[]), ServerName::try_from(name).unwrap()).unwrap();

@@ -4,8 +4,8 @@ mod message;
 
 use std::time::SystemTime;
 
-use portcullis_e2e::governed::{COLLECTOR, Governed, tracing};
-use portcullis_e2e::{Collector, Told, http, manifests, ports};
+use portcullis_e2e::governed::{COLLECTOR, ConfiguredGateway, tracing};
+use portcullis_e2e::{Collector, CollectedRequest, http, manifests, ports};
 
 use message::Message;
 
@@ -21,27 +21,27 @@ const KIND: &[u64] = &[6];
 const TAGS: &[u64] = &[9];
 
 /// Settings that all sinks here share.
-const SAID: &str = "headers: [{name: X-Key, value: k1}], resourceAttributes: {region: north}";
+const SINK_SETTINGS: &str = "headers: [{name: X-Key, value: k1}], resourceAttributes: {region: north}";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
 
 /// Our own data plane and then Envoy, each with a collector.
-fn engines(settings: &str) -> impl Iterator<Item = (Governed, Collector)> {
+fn engines(settings: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector)> {
     std::iter::once(None).chain(portcullis_envoy::for_test().map(Some)).map(move |envoy| {
         println!("served by {envoy:?}");
         let collector = Collector::grpc();
-        (Governed::by(envoy.as_deref(), settings, &collector.backend("collector")), collector)
+        (ConfiguredGateway::by(envoy.as_deref(), settings, &collector.backend("collector")), collector)
     })
 }
 
 /// The export request that contains the wanted item, and all items received until then.
-fn until(collector: &Collector, wanted: impl Fn(&Message) -> bool) -> (Told, Vec<Message>) {
+fn until(collector: &Collector, wanted: impl Fn(&Message) -> bool) -> (CollectedRequest, Vec<Message>) {
     let mut calls = collector.until(|call| Message::of(call).all(ITEMS).iter().any(&wanted));
     let items = calls.iter().flat_map(|call| Message::of(call).all(ITEMS)).collect();
     (calls.pop().unwrap(), items)
 }
 
-fn assert_as_said(call: &Told, service: &str) {
+fn assert_sink_settings(call: &CollectedRequest, service: &str) {
     assert_eq!(call.path, format!("/opentelemetry.proto.collector.{service}/Export"));
     assert!(call.headers.contains("x-key: k1\n"), "{}", call.headers);
     assert_eq!(Message::of(call).attributes(RESOURCE)["region"], "north");
@@ -58,7 +58,7 @@ fn is_for(span: &Message, path: &str) -> bool {
 #[test]
 fn spans_have_the_configured_attributes() {
     let settings = tracing(
-        &format!("type: OpenTelemetry, serviceName: shop, openTelemetry: {{{SAID}}}"),
+        &format!("type: OpenTelemetry, serviceName: shop, openTelemetry: {{{SINK_SETTINGS}}}"),
         "tags: {asked: \"for %REQ(:PATH)%\"}, spanName: {client: \"served %REQ(:METHOD)%\", server: \"tried once\"}, \
          customTags: {place: {type: Literal, literal: {value: here}}, \
                       who: {type: RequestHeader, requestHeader: {name: X-Who}}, \
@@ -66,9 +66,9 @@ fn spans_have_the_configured_attributes() {
                       home: {type: Environment, environment: {name: NO_SUCH_VARIABLE, defaultValue: homeless}}}",
     );
     for (served, collector) in engines(&settings) {
-        served.ask_often("/x", "X-Who: somebody\r\n");
+        served.get_ten_times("/x", "X-Who: somebody\r\n");
         let (call, spans) = until(&collector, |span| span.text(NAME) == "served GET");
-        assert_as_said(&call, "trace.v1.TraceService");
+        assert_sink_settings(&call, "trace.v1.TraceService");
         assert_eq!(Message::of(&call).attributes(RESOURCE)["service.name"], "shop");
         assert!(spans.iter().any(|span| span.text(NAME) == "tried once"));
         let tags = spans.iter().find(|span| is_for(span, "/x")).unwrap().attributes(TAGS);
@@ -84,8 +84,8 @@ fn spans_have_the_configured_attributes() {
 fn a_trace_goes_on_through_the_proxy() {
     for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
         let before = now();
-        let answer = served.asked("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
-        served.ask_often("/x/later", "");
+        let answer = served.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        served.get_ten_times("/x/later", "");
         let (_, spans) = until(&collector, |span| is_for(span, "/x/later"));
         let below = |parent: &str| spans.iter().find(|span| span.hex(PARENT) == parent).unwrap();
         let request = below(CALLER);
@@ -105,8 +105,8 @@ fn requests_are_traced_at_the_sampling_rate() {
     let settings =
         tracing("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
     for (served, collector) in engines(&settings) {
-        served.ask_often("/x/plain", "");
-        served.ask_often("/x/forced", "X-Client-Trace-Id: t\r\n");
+        served.get_ten_times("/x/plain", "");
+        served.get_ten_times("/x/forced", "X-Client-Trace-Id: t\r\n");
         let (call, spans) = until(&collector, |span| is_for(span, "/x/forced"));
         assert!(!spans.iter().any(|span| is_for(span, "/x/plain")));
         let service = &Message::of(&call).attributes(RESOURCE)["service.name"];
@@ -118,9 +118,9 @@ fn requests_are_traced_at_the_sampling_rate() {
 fn a_sampler_overrides_the_sampling_rate() {
     let settings = tracing("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
     for (served, collector) in engines(&settings) {
-        served.ask_often("/x/plain", "");
-        served.ask_often("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
-        served.ask_often("/x/wanted", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        served.get_ten_times("/x/plain", "");
+        served.get_ten_times("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
+        served.get_ten_times("/x/wanted", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
         let (_, spans) = until(&collector, |span| is_for(span, "/x/wanted"));
         assert!(!spans.iter().any(|span| is_for(span, "/x/plain") || is_for(span, "/x/unwanted")));
     }
@@ -135,10 +135,10 @@ fn logging(sink: &str) -> String {
 
 #[test]
 fn access_logs_are_sent_as_records() {
-    for (served, collector) in engines(&logging(&format!("{COLLECTOR}, {SAID}"))) {
-        assert_eq!(served.asked("/none", "X-Who: stranger\r\n").status, 404);
+    for (served, collector) in engines(&logging(&format!("{COLLECTOR}, {SINK_SETTINGS}"))) {
+        assert_eq!(served.get("/none", "X-Who: stranger\r\n").status, 404);
         let (call, records) = until(&collector, |_| true);
-        assert_as_said(&call, "logs.v1.LogsService");
+        assert_sink_settings(&call, "logs.v1.LogsService");
         assert_eq!(Message::of(&call).attributes(RESOURCE)["log_name"], "default/p");
         assert_eq!(records[0].text(&[5, 1]), "asked for /none");
         assert_eq!(records[0].attributes(&[6])["outcome"], "stranger got 404");
@@ -150,7 +150,7 @@ fn access_logs_are_sent_as_records() {
 fn metrics_are_exported_as_cumulative_or_delta() {
     for (deltas, temporality, expected) in [(false, 2, 11), (true, 1, 1)] {
         let settings = format!(
-            "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}, {SAID}, \
+            "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}, {SINK_SETTINGS}, \
              reportCountersAsDeltas: {deltas}, reportHistogramsAsDeltas: {deltas}}}}}]}}}}}}"
         );
         let names = [
@@ -158,27 +158,27 @@ fn metrics_are_exported_as_cumulative_or_delta() {
             ["http.downstream_rq_total", "http.downstream_rq_time"],
         ];
         for ((served, collector), names) in engines(&settings).zip(names) {
-            let told = |call: &Told| {
+            let told = |call: &CollectedRequest| {
                 [(7, 6, 7), (9, 4, 9)]
                     .into_iter()
                     .zip(names)
                     .map(|(at, name)| counted(call, name, at))
                     .collect::<Vec<_>>()
             };
-            served.ask_often("/x", "");
+            served.get_ten_times("/x", "");
             let mut so_far = 0;
             while so_far < 10 {
                 so_far = told(&until(&collector, |_| true).0)[0].0 + if deltas { so_far } else { 0 };
             }
-            assert_eq!(served.asked("/x", "").status, 200);
+            assert_eq!(served.get("/x", "").status, 200);
             let calls = collector.until(|call| told(call) == [(expected, temporality); 2]);
-            assert_as_said(calls.last().unwrap(), "metrics.v1.MetricsService");
+            assert_sink_settings(calls.last().unwrap(), "metrics.v1.MetricsService");
         }
     }
 }
 
 /// How many requests a metric counts, and its temporality; by the fields of its data, and of its points' count and labels.
-fn counted(call: &Told, name: &str, (data, count, labels): (u64, u64, u64)) -> (u64, u64) {
+fn counted(call: &CollectedRequest, name: &str, (data, count, labels): (u64, u64, u64)) -> (u64, u64) {
     let mut metrics = Message::of(call).all(ITEMS);
     metrics.retain(|metric| metric.text(&[1]) == name);
     let points = metrics.iter().flat_map(|metric| metric.all(&[data, 1]));
@@ -194,16 +194,16 @@ fn counted(call: &Told, name: &str, (data, count, labels): (u64, u64, u64)) -> (
 #[test]
 fn a_failed_export_is_counted_and_affects_no_request() {
     let nobody = manifests::service("nobody", ports::free());
-    let served = Governed::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
-    served.ask_often("/x", "");
+    let served = ConfiguredGateway::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
+    served.get_ten_times("/x", "");
     served.metrics_with("portcullis_telemetry_lost_total 10\n");
 }
 
 #[test]
 fn a_proxy_flushes_on_shutdown() {
     let collector = Collector::grpc();
-    let mut served = Governed::by(None, &logging(COLLECTOR), &collector.backend("collector"));
-    assert_eq!(served.asked("/x/last", "").status, 200);
+    let mut served = ConfiguredGateway::by(None, &logging(COLLECTOR), &collector.backend("collector"));
+    assert_eq!(served.get("/x/last", "").status, 200);
     served.running.terminate();
     assert_eq!(served.running.wait(), Some(0));
     assert_eq!(until(&collector, |_| true).1[0].text(&[5, 1]), "asked for /x/last");
@@ -213,11 +213,11 @@ fn a_proxy_flushes_on_shutdown() {
 fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();
     let served =
-        Governed::by(None, &logging(&format!("{COLLECTOR}, {SAID}")), &collector.backend("collector"));
+        ConfiguredGateway::by(None, &logging(&format!("{COLLECTOR}, {SINK_SETTINGS}")), &collector.backend("collector"));
     let mut open = http::Connection::open(served.address).unwrap();
     open.send(b"POST /x/long HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n").unwrap();
     let has_new_key = || {
-        served.ask_often("/x", "");
+        served.get_ten_times("/x", "");
         until(&collector, |_| true).0.headers.contains("x-key: k2\n")
     };
     assert!(!has_new_key());

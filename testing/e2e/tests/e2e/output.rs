@@ -1,5 +1,5 @@
-//! What the program writes: logs that never block, text that stays text, statuses that fit; and, on both engines, backend
-//! connections that belong to one client.
+//! The program's output: logs never block, control characters are escaped, and statuses fit the API's limits. Also,
+//! on both engines, backend connections that are bound to one client.
 
 mod blocked;
 mod connection_auth;

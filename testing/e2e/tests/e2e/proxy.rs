@@ -1,4 +1,4 @@
-//! `portcullis proxy`: it serves what a controller gives, and goes on when that is gone.
+//! `portcullis proxy` serves the configuration from a controller, and keeps serving when the controller is gone.
 
 mod controller;
 mod home;
@@ -14,9 +14,9 @@ use portcullis_testkit::wait_for;
 use portcullis_xds::{Event, Held, RefusalReason, ResourceType};
 
 use controller::Controller;
-use home::Home;
+use home::ProxyFiles;
 
-/// Whose proxies are tested.
+/// The fleet that the proxies belong to.
 const FLEET: &str = "default/web";
 
 fn authority() -> Authority {
@@ -28,7 +28,7 @@ fn site(port: u16, backend: &Backend) -> String {
     manifests::http(port) + &manifests::service("a", backend.address.port())
 }
 
-/// Who answers at a port.
+/// The name of the backend that responds on a port.
 fn ask(port: u16) -> Option<String> {
     let answer = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "any.test", "/").ok()?;
     (answer.status == 200).then(|| answer.text())
@@ -38,13 +38,13 @@ fn readiness(proxy: &Portcullis) -> Option<u16> {
     proxy.admin_get("/readyz").map(|answer| answer.status)
 }
 
-/// It is not ready before its first configuration; serves the newest; goes on without the controller, whatever becomes of
-/// itself; and takes what a controller has that comes later.
+/// The proxy is not ready before its first configuration. It serves the latest one, keeps serving without the
+/// controller even across its own restart, and follows a new controller.
 #[test]
-fn a_proxy_serves_what_a_controller_gives_and_serves_on_without_it() {
+fn a_proxy_follows_the_controller_and_keeps_serving_without_it() {
     let (authority, port) = (authority(), ports::free());
     let (one, two) = (Backend::named("one"), Backend::named("two"));
-    let home = Home::of(&authority, FLEET);
+    let home = ProxyFiles::of(&authority, FLEET);
     let mut controller = Controller::start(&authority);
     let mut proxy = home.start(controller.address);
     controller.hear(|event| matches!(event, Event::Connected { .. }).then_some(()));
@@ -64,7 +64,7 @@ fn a_proxy_serves_what_a_controller_gives_and_serves_on_without_it() {
     let address = controller.address;
     controller.kill();
     assert_eq!(ask(port).as_deref(), Some("two"));
-    drop(proxy); // killed, and started while nobody is there to ask
+    drop(proxy); // killed, then restarted while the controller is down
     let mut proxy = home.start(address);
     proxy.wait_until_ready();
     assert_eq!(ask(port).as_deref(), Some("two"));
@@ -76,11 +76,11 @@ fn a_proxy_serves_what_a_controller_gives_and_serves_on_without_it() {
     assert_eq!(proxy.wait(), Some(0));
 }
 
-/// A file that was damaged says nothing, and that it is; the proxy waits for a controller.
+/// A corrupt cache file is logged and ignored, and the proxy waits for a controller.
 #[test]
-fn a_damaged_file_is_a_line_of_the_log_and_no_outage() {
+fn a_corrupt_cache_is_logged_and_ignored() {
     let (authority, port, backend) = (authority(), ports::free(), Backend::named("one"));
-    let home = Home::of(&authority, FLEET);
+    let home = ProxyFiles::of(&authority, FLEET);
     let mut controller = Controller::start(&authority);
     controller.publish(FLEET, &site(port, &backend));
     let mut proxy = home.start(controller.address);
@@ -104,27 +104,27 @@ fn a_damaged_file_is_a_line_of_the_log_and_no_outage() {
     assert_eq!(ask(port).as_deref(), Some("one"));
 }
 
-/// A proxy gets what is its own fleet's, and from a controller alone.
+/// A proxy gets only its own fleet's configuration, and only from a controller.
 #[test]
-fn nobody_is_trusted_for_what_they_are_not() {
+fn proxy_and_controller_verify_each_others_identity() {
     let (authority, port, backend) = (authority(), ports::free(), Backend::named("one"));
     let mut controller = Controller::start(&authority);
     controller.publish(FLEET, &site(port, &backend));
 
-    // Its certificate is another fleet's.
-    let stranger = Home::of(&authority, FLEET);
+    // Its certificate is for another fleet.
+    let stranger = ProxyFiles::of(&authority, FLEET);
     stranger.certify(&authority.for_fleet("default/other", None, SystemTime::now()).unwrap());
     let proxy = stranger.start(controller.address);
     let line = "the controller refuses this proxy: this certificate does not speak for node";
     wait_for("it is told", || stranger.log().contains(line).then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
-    // The right one takes the place of the wrong one without a restart.
+    // The correct certificate is picked up without a restart.
     stranger.certify(&authority.for_fleet(FLEET, None, SystemTime::now()).unwrap());
     wait_for("it is served", || ask(port).filter(|who| who == "one"));
     drop(proxy);
 
-    // Nobody vouches for its certificate.
-    let unknown = Home::of(&self::authority(), FLEET);
+    // Its certificate is from an unknown CA.
+    let unknown = ProxyFiles::of(&self::authority(), FLEET);
     unknown.trust(&authority);
     let proxy = unknown.start(controller.address);
     let first_try =
@@ -134,23 +134,23 @@ fn nobody_is_trusted_for_what_they_are_not() {
     assert_eq!(readiness(&proxy), Some(503));
     drop(proxy);
 
-    // Who answers is no controller, though of the same authority.
+    // The server has a certificate from the same CA, but not a controller's.
     let own = authority.for_fleet(FLEET, None, SystemTime::now()).unwrap();
     let mut impostor = Controller::start_as(&own, &authority);
     impostor.publish(FLEET, &site(port, &backend));
-    let home = Home::of(&authority, FLEET);
+    let home = ProxyFiles::of(&authority, FLEET);
     let proxy = home.start(impostor.address);
     wait_for("it is refused", || home.log().contains("the TLS handshake fails").then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
 }
 
-/// What cannot be bound is refused, with the cause, and tried again; the rest is served.
+/// A port that cannot be bound is NACKed with the cause and retried. The rest is served.
 #[test]
-fn what_cannot_be_bound_is_refused_alone_until_it_can_be() {
+fn a_port_that_cannot_be_bound_is_nacked_and_retried() {
     let (authority, port, backend) = (authority(), ports::free(), Backend::named("one"));
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let other = taken.local_addr().unwrap().port();
-    let home = Home::of(&authority, FLEET);
+    let home = ProxyFiles::of(&authority, FLEET);
     let mut controller = Controller::start(&authority);
     let listeners =
         format!("{{name: a, protocol: HTTP, port: {port}}}, {{name: b, protocol: HTTP, port: {other}}}");

@@ -1,4 +1,4 @@
-//! A new process takes HTTP/3 over from the old one, which keeps its connections.
+//! A new process takes over HTTP/3 listeners, while the old one keeps its existing connections.
 
 mod client;
 
@@ -16,14 +16,14 @@ use std::thread::{self, JoinHandle};
 use client::{Client, HOST};
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 
-/// How often the process is replaced.
+/// The number of times that the process is replaced.
 const TAKEOVERS: usize = 10;
-/// More than all windows on the way hold, in bytes.
+/// Larger than all flow control windows on the path together, in bytes.
 const LARGE: usize = 16 << 20;
-/// How much of that is sent at once.
+/// The size of each write.
 static PART: [u8; 1 << 16] = [b'p'; 1 << 16];
 
-/// A configuration with a listener for HTTP/3, for processes that follow each other.
+/// A configuration with an HTTP/3 listener, for successive processes.
 struct World {
     folder: tempfile::TempDir,
     authority: TestCa,
@@ -66,7 +66,7 @@ impl World {
         Portcullis::run_at(self.admin, &self.folder.path().join("all.yaml"), self.arguments(workers))
     }
 
-    /// Starts a process that takes over from one that goes on draining, and waits until the next may do the same.
+    /// Starts a process that takes over from a draining one, and waits until it can be taken over in turn.
     fn succeed(&self, workers: usize) -> Portcullis {
         let listens = || fs::metadata(self.socket()).ok().map(|file| (file.ino(), file.ctime_nsec()));
         let before = listens();
@@ -82,7 +82,7 @@ impl World {
     }
 }
 
-/// A backend of HTTP/1.1: it responds with the number of the bytes that it was sent, or to `/large` with many.
+/// An HTTP/1.1 backend that responds with the size of the request body, or with a large body for `/large`.
 fn backend() -> SocketAddr {
     portcullis_testkit::backend::spawn(|stream| {
         serve(&stream);
@@ -105,7 +105,7 @@ fn serve(mut stream: &TcpStream) -> Option<()> {
     }
 }
 
-/// The length of a body in chunks.
+/// The length of a chunked body.
 fn dechunked(input: &mut impl BufRead) -> Option<usize> {
     let mut whole = 0;
     loop {
@@ -121,7 +121,7 @@ fn dechunked(input: &mut impl BufRead) -> Option<usize> {
     }
 }
 
-/// Clients that send requests continuously, half of them on long-lived connections.
+/// Clients that send requests continuously. Half of them keep their connections for as long as they can.
 struct Load {
     over: Arc<AtomicBool>,
     answers: Arc<AtomicUsize>,
@@ -159,7 +159,7 @@ impl Load {
         }
     }
 
-    /// How many GOAWAYs each client received.
+    /// Stops the clients and returns how often each got a GOAWAY.
     fn end(self) -> Vec<Result<usize, String>> {
         self.over.store(true, Ordering::Relaxed);
         self.clients.into_iter().map(|client| client.join().unwrap()).collect()
@@ -173,7 +173,7 @@ fn ten_takeovers_under_load_fail_no_request() {
     let load = Load::start(&world);
     for turn in 0..TAKEOVERS {
         load.wait_for_answers(50);
-        // Another number of workers each time: every socket is read, whoever has read it before.
+        // Vary the number of workers: every socket must still have one that reads it.
         let next = world.start(turn % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
@@ -187,7 +187,7 @@ fn ten_takeovers_under_load_fail_no_request() {
     }
 }
 
-/// The old process keeps its transfers, even if the client's address changes.
+/// The old process keeps its requests in flight, even if the client's address changes.
 #[test]
 fn an_upload_and_a_download_outlive_two_takeovers() {
     let world = World::new();
@@ -222,12 +222,12 @@ fn an_upload_and_a_download_outlive_two_takeovers() {
     assert_eq!(uploading.get("/").unwrap().0, 200, "and the next request finds the new one");
 }
 
-/// ListenDatagram= of a service manager: one socket, whatever the number of workers.
+/// systemd's `ListenDatagram=` passes one socket, whatever the number of workers.
 #[test]
-fn a_service_manager_gives_the_socket() {
+fn socket_activation_works_for_http3() {
     let world = World::new();
     let given = UdpSocket::bind(world.server).unwrap();
-    // A shell puts the socket where sd_listen_fds(3) wants it, and becomes the service.
+    // A shell moves the socket to where sd_listen_fds(3) expects it, and execs the service.
     let script = format!(
         "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --bind 127.0.0.1 --admin {} {}",
         program::binary().display(),

@@ -1,8 +1,8 @@
-//! What attackers of HTTP/2 and slow clients cost: memory stays bounded, and what other clients wait is at most twice
-//! what they wait beside as much harmless load, in the same run.
+//! The cost of HTTP/2 floods and slow clients: memory stays bounded, and the p99 latency of other clients is at most
+//! twice what it is under a harmless load with the same connections and rate.
 //!
-//! Each attack is measured beside harmless load of as many connections and as many actions a second, in turn; the best
-//! pair counts, for a machine that does something else meanwhile spoils one of two.
+//! The two loads alternate for a fixed number of rounds. The memory limit applies to every round. The latency limit
+//! applies to the median ratio, so that neither a lucky nor a disturbed round decides the result.
 
 mod bystanders;
 mod floods;
@@ -22,16 +22,16 @@ use load::{Client, Load};
 
 /// How long each load lasts.
 const SPAN: Duration = Duration::from_secs(2);
-/// Pairs of loads, at most: the first good one ends them.
-const PAIRS: usize = 6;
-/// What others wait beside an attack, in terms of what they wait beside harmless load.
+/// How often each pair of loads is measured. Odd, so that the median is one of the rounds.
+const ROUNDS: usize = 5;
+/// The limit on other clients' p99 latency during an attack, relative to that under harmless load.
 const RATIO: f64 = 2.0;
-/// Below this a wait is the machine's: two schedulings of a busy core.
+/// The floor for the baseline latency. Less than this is scheduling noise: two time slices on a busy core.
 const NOISE: Duration = Duration::from_millis(4);
 /// What an attack may add to the resident memory, in bytes.
 const MEMORY: u64 = 64 << 20;
 
-/// A gateway with a backend that answers shortly, and one whose responses are long.
+/// A gateway with one backend for short responses and one for long responses.
 struct World {
     running: Portcullis,
     address: SocketAddr,
@@ -51,10 +51,10 @@ impl World {
         World { running, address, _backends: backends, _folder: folder }
     }
 
-    /// What others wait at most in 99 of 100 requests while there is a load, and the most memory that was resident.
+    /// The p99 latency of other clients and the peak resident memory under a load.
     fn beside(&self, load: &Load) -> (Duration, u64) {
         let running = load.start(self.address);
-        std::thread::sleep(SPAN / 2); // until it is in its stride
+        std::thread::sleep(SPAN / 2); // warm-up
         let bystanders = Bystanders::start(self.address);
         let mut most = 0;
         for _ in 0..20 {
@@ -75,23 +75,24 @@ fn resources(port: u16, backends: &[Backend; 2]) -> String {
     resources
 }
 
-/// Puts an attack beside harmless load of its extent.
+/// Compares an attack with a harmless load of the same connections and rate.
 fn judge(name: &str, attack: fn() -> Client, harmless: fn() -> Client, connections: usize, rate: usize) {
-    static ONE: Mutex<()> = Mutex::new(()); // two attacks at once would measure each other
+    static ONE: Mutex<()> = Mutex::new(()); // concurrent attacks would disturb each other's measurements
     let _alone = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     let world = World::start();
     let loads = [harmless, attack].map(|client| Load { client, connections, rate });
-    let mut pairs = Vec::new();
-    for _ in 0..PAIRS {
+    let mut ratios = Vec::new();
+    for _ in 0..ROUNDS {
         let (harmless, before) = world.beside(&loads[0]);
         let (attacked, most) = world.beside(&loads[1]);
         let ratio = attacked.as_secs_f64() / harmless.max(NOISE).as_secs_f64();
         println!("{name}: {attacked:?} beside {harmless:?} ({ratio:.2}), {before} and {most} bytes");
         assert!(most < before + MEMORY, "{name} costs memory: {before} bytes, then {most}");
-        pairs.push(ratio);
-        if ratio <= RATIO {
-            return;
-        }
+        ratios.push(ratio);
     }
-    panic!("{name} costs others time: {pairs:.2?} times what they waited before");
+    ratios.sort_by(f64::total_cmp);
+    assert!(
+        ratios[ROUNDS / 2] <= RATIO,
+        "{name} raises the p99 latency of other clients by {ratios:.2?} times"
+    );
 }

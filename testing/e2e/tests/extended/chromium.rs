@@ -1,5 +1,5 @@
-//! A real browser: Chromium loads a page over HTTPS, fetches beside it, and talks over a WebSocket, by HTTP/3, HTTP/2 and
-//! HTTP/1.1.
+//! A real browser: Chromium loads a page over HTTPS, fetches resources and uses a WebSocket, over HTTP/3, HTTP/2
+//! and HTTP/1.1.
 
 use std::env;
 use std::fs;
@@ -14,7 +14,7 @@ use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// The page's script: it fetches, exchanges a WebSocket message, and reports the results over that WebSocket.
+/// A page that fetches resources, exchanges a WebSocket message, and reports the results over the WebSocket.
 const PAGE: &str = r#"<!doctype html>
 <title>a page</title>
 <script>
@@ -34,8 +34,8 @@ const PAGE: &str = r#"<!doctype html>
 </script>
 "#;
 
-/// Whether Chromium is installed. `cargo xtask test --all` installs it; without it the test prints that it is
-/// skipped.
+/// Whether Chromium is installed. `cargo xtask test --all` installs it. If it is missing, prints a notice so that
+/// the test is skipped.
 fn is_usable() -> bool {
     if Command::new("chromium").arg("--version").stdout(Stdio::null()).status().is_ok_and(|it| it.success()) {
         return true;
@@ -45,7 +45,7 @@ fn is_usable() -> bool {
     false
 }
 
-/// A WebSocket echo backend that passes JSON messages to the test.
+/// A WebSocket echo backend that also reports JSON messages to the test.
 fn backend(heard: Sender<Value>) -> SocketAddr {
     portcullis_testkit::backend::spawn(move |stream| {
         let Ok(mut socket) = tungstenite::accept(stream) else { return };
@@ -58,7 +58,7 @@ fn backend(heard: Sender<Value>) -> SocketAddr {
     })
 }
 
-/// Three listeners of one port, one of which has HTTP/3 and one not even HTTP/2, and a route for pages and one for
+/// Three listeners on one port (HTTP/3, HTTP/2, and HTTP/1.1 only), with one route for pages and one for
 /// WebSockets.
 fn resources(port: u16, pair: &CertAndKey, pages: SocketAddr, websockets: SocketAddr) -> String {
     let listener = |name: &str, protocol: &str, options: &str| {
@@ -79,11 +79,11 @@ fn resources(port: u16, pair: &CertAndKey, pages: SocketAddr, websockets: Socket
     resources + "---\n" + &pair.secret("pair")
 }
 
-/// A browser showing a page, terminated on drop.
+/// A browser that shows one page. It exits when dropped.
 struct Browser(Child, #[expect(dead_code, reason = "its profile goes with it")] tempfile::TempDir);
 
 impl Browser {
-    /// It trusts one certificate's key in addition to the system CAs.
+    /// It trusts this certificate's key in addition to the system's CAs.
     fn open(url: &str, port: u16, trusted: &CertAndKey) -> Browser {
         let key = trusted.public_key_info();
         let key = BASE64_STANDARD.encode(Sha256::digest(key));
@@ -98,7 +98,7 @@ impl Browser {
             ])
             .args(["--disable-background-networking", "--host-resolver-rules=MAP *.test 127.0.0.1"])
             .arg(format!("--ignore-certificate-errors-spki-list={key}"))
-            .arg(format!("--origin-to-force-quic-on=three.test:{port}")) // at once: it heeds Alt-Svc the next time
+            .arg(format!("--origin-to-force-quic-on=three.test:{port}")) // Alt-Svc would only apply to the next visit
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .arg(url)
             .stdin(Stdio::null())
@@ -118,18 +118,18 @@ impl Drop for Browser {
     }
 }
 
-/// What a page sees that is loaded from a host.
+/// Loads the page from a host and returns its report.
 fn seen(reports: &Receiver<Value>, host: &str, port: u16, trusted: &CertAndKey) -> Value {
     let _browser = Browser::open(&format!("https://{host}:{port}/"), port, trusted);
     reports.recv_timeout(Duration::from_secs(60)).unwrap_or_else(|_| panic!("no word from {host}"))
 }
 
 #[test]
-fn a_browser_loads_fetches_and_talks() {
+fn a_browser_loads_pages_and_uses_websockets() {
     if !is_usable() {
         return;
     }
-    program::binary(); // build it before the timeout starts
+    program::binary(); // builds it outside the timeouts
     let pages = Backend::named(PAGE);
     let (heard, reports) = channel();
     let pair = TestCa::default().issue(&["one.test", "two.test", "three.test"]);

@@ -1,5 +1,5 @@
-//! gRPC through the gateway with the Go implementation at both ends: the interoperability tests that gRPC asks of its
-//! own clients and servers, and grpcurl, in plaintext and over TLS to the backend too.
+//! gRPC through the gateway with grpc-go at both ends: gRPC's interoperability tests and grpcurl, with plaintext
+//! and TLS on both sides.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -9,8 +9,8 @@ use std::process::{Child, Command, Stdio};
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
 use portcullis_golang::{Output, Program};
 
-/// Every case that needs no cloud. All sorts of calls are among them: unary, streams of the client, of the server, and
-/// of both.
+/// Every case that needs no cloud service. They include unary, client-streaming, server-streaming and bidirectional
+/// calls.
 const CASES: [&str; 15] = [
     "empty_unary",
     "large_unary",
@@ -29,7 +29,7 @@ const CASES: [&str; 15] = [
     "rpc_soak",
 ];
 
-/// A program of the module; none where there is no Go.
+/// Builds a program of the Go module; `None` if Go is not installed.
 fn built(name: &'static str, package: &'static str) -> Option<PathBuf> {
     if !portcullis_golang::is_usable() {
         return None;
@@ -40,7 +40,7 @@ fn built(name: &'static str, package: &'static str) -> Option<PathBuf> {
     Some(program.build().expect("it builds"))
 }
 
-/// An interoperability test server, terminated on drop.
+/// An interoperability test server, killed when dropped.
 struct Server {
     child: Child,
     port: u16,
@@ -68,7 +68,7 @@ impl Drop for Server {
     }
 }
 
-/// A listener in plaintext that leads to a server in plaintext, and one over TLS that leads to one over TLS.
+/// A plaintext listener with a plaintext server, and a TLS listener with a TLS server.
 struct World {
     _servers: [Server; 2],
     _gateway: Portcullis,
@@ -116,7 +116,7 @@ impl World {
     }
 }
 
-/// A route of a listener to a Service of the listener's name.
+/// A route from a listener to the Service of the same name.
 fn led(name: &str, port: u16) -> String {
     let route = format!(
         r#"---
@@ -135,7 +135,7 @@ spec:
     route + &manifests::service(name, port)
 }
 
-/// The TLS settings for the Service `tls`.
+/// The BackendTLSPolicy for the Service `tls`.
 fn guarded(authority: &str) -> String {
     format!(
         r#"---
@@ -158,7 +158,7 @@ data:
 }
 
 #[test]
-fn every_case_of_interoperability_passes() {
+fn every_interoperability_case_passes() {
     let Some(client) = built("grpc-interop-client", "google.golang.org/grpc/interop/client") else { return };
     let world = World::start().expect("there is Go");
     let run = |case: &str, port: u16, more: &[String]| {
@@ -177,7 +177,7 @@ fn every_case_of_interoperability_passes() {
 }
 
 #[test]
-fn grpcurl_lists_and_calls_services() {
+fn grpcurl_can_use_reflection_and_make_calls() {
     let Some(grpcurl) = built("grpcurl", "github.com/fullstorydev/grpcurl/cmd/grpcurl") else { return };
     let world = World::start().expect("there is Go");
     let authority = world.authority();

@@ -1,10 +1,10 @@
-//! One bad object among 1,000 good ones harms itself alone, and never delays a good change made beside it.
+//! One bad object among 1,000 good ones affects only itself, and never delays a concurrent valid change.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::http::{self, Answer, Connection};
+use portcullis_e2e::http::{self, Connection, Response};
 use portcullis_e2e::{Backend, Portcullis, ports};
 use portcullis_testkit::{CertAndKey, TestCa};
 use rustls::pki_types::ServerName;
@@ -12,7 +12,7 @@ use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
 const GOOD: usize = 1_000;
-/// A good change has to be served this soon after its file's rename.
+/// The deadline for serving a valid change after its file is renamed.
 const SOON: Duration = Duration::from_millis(50);
 
 struct World {
@@ -27,7 +27,7 @@ struct World {
 }
 
 #[test]
-fn a_bad_object_harms_itself_alone() {
+fn a_bad_object_affects_only_itself() {
     let mut world = World::start();
     type Harm = fn(&mut World);
     let bad: [(&str, Harm); 7] = [
@@ -81,11 +81,11 @@ impl World {
         world
     }
 
-    /// Starts the program again, with everything bad that it starts with; without what was good once.
+    /// Restarts the process with those bad objects that allow startup, and so without their last good versions.
     fn restart(&mut self) {
         std::fs::remove_file(self.folder.path().join("broken.yaml")).unwrap();
         self.write("refused-filter.yaml", &route("refused", "", "8080"));
-        self._program = None; // its ports are free before the next one takes them
+        self._program = None; // frees the ports for the next process
         self._program = Some(Portcullis::run(self.folder.path(), [""; 0]));
     }
 
@@ -95,7 +95,7 @@ impl World {
         self.write("secret-victim.yaml", &mixed.secret("victim"));
     }
 
-    /// The rule with the expression fails what its other match takes; the rule beside it serves.
+    /// The rule with the invalid expression fails the requests of its other match. The rule next to it is served.
     fn broken_regex(&mut self) {
         let matches = "    matches: [{path: {type: RegularExpression, value: '/(unclosed'}}, {path: {value: /regex}}]\n";
         let mut text = route("regex", matches, "8080");
@@ -109,7 +109,7 @@ impl World {
         self.write("filter.yaml", &route("filter", filters, "8080"));
     }
 
-    /// The last version that was accepted stays.
+    /// The last accepted version is kept.
     fn refused_filter(&mut self) {
         self.write("refused-filter.yaml", &route("refused", "    filters: [{type: Magic}]\n", "8080"));
     }
@@ -175,7 +175,7 @@ impl World {
         assert!(refused.is_err(), "the port of a refused ListenerSet is not bound");
     }
 
-    fn over_tls(&self, host: &'static str) -> std::io::Result<Answer> {
+    fn over_tls(&self, host: &'static str) -> std::io::Result<Response> {
         let name = ServerName::try_from(host).unwrap();
         let client = ClientConnection::new(self.authority.client(&[b"http/1.1"]), name).unwrap();
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.https))?;

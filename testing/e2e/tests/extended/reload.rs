@@ -1,10 +1,10 @@
-//! Reload under load: 64 kept connections while routes, certificates, listeners and endpoints change 500
-//! times, most of the changes hitting the very objects under load.
+//! Reloads under load: 64 keep-alive connections while routes, certificates, listeners and endpoints change 500
+//! times. Most changes affect the objects under load.
 //!
-//! Every answer is checked against the versions that were valid between its request and its end; no
-//! connection may end; a change is served within 20 ms in the mean, counted from its file's rename.
+//! Every response is checked against the versions that were valid between its request and its end. No connection
+//! may close, and the mean time from a file's rename until it is served is at most 20 ms.
 //!
-//! A further test keeps 100 idle WebSockets open through 2,000 unrelated changes.
+//! Another test keeps 100 WebSockets open through 2,000 unrelated changes.
 
 mod clients;
 mod versions;
@@ -23,17 +23,17 @@ const CHANGES: usize = 500;
 const MEAN_LIMIT: Duration = Duration::from_millis(20);
 
 #[test]
-fn http1_connections_notice_nothing_but_the_change() {
+fn http1_connections_survive_reloads() {
     change_under(Protocol::Http1);
 }
 
 #[test]
-fn http2_connections_over_tls_notice_nothing_but_the_change() {
+fn http2_connections_over_tls_survive_reloads() {
     change_under(Protocol::Http2OverTls);
 }
 
 fn change_under(protocol: Protocol) {
-    let _alone = world::alone(); // two loads at once would measure each other
+    let _alone = world::alone(); // concurrent loads would disturb each other's measurements
     let history = Arc::new(History::default());
     let mut world = World::start(Arc::clone(&history));
     let load = Load::start(protocol, CONNECTIONS, &world, Arc::clone(&history));

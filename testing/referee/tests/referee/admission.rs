@@ -1,5 +1,5 @@
-//! portcullis-api says of every object what the API server's own code says of it: of one for each
-//! side of each limit and rule of the CRDs, and of thousands of mutated manifests.
+//! portcullis-api agrees with the API server's validation code, for an object on each side of every CRD constraint
+//! and for thousands of mutated manifests.
 
 use portcullis_referee::{
     Referee, Verdict,
@@ -12,7 +12,7 @@ use portcullis_referee::{
 };
 
 #[test]
-fn every_limit_and_rule_has_a_case_on_both_sides_and_we_say_the_same_to_all() {
+fn admission_agrees_on_both_sides_of_every_constraint() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let rich = cases::rich_objects(&referee);
@@ -36,7 +36,7 @@ fn every_limit_and_rule_has_a_case_on_both_sides_and_we_say_the_same_to_all() {
 }
 
 #[test]
-fn we_say_the_same_to_mutated_examples_and_manifests_of_the_suite() {
+fn admission_agrees_on_mutated_upstream_manifests() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let rich = cases::rich_objects(&referee);

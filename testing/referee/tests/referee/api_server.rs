@@ -1,5 +1,5 @@
-//! portcullis-api says of objects what a real API server says of them, asked by dry runs: of one on each side of each
-//! limit and rule of the CRDs, and of mutated manifests; and but for one no rule needs an object's old state.
+//! portcullis-api agrees with dry runs against a real API server, for an object on each side of every CRD
+//! constraint and for mutated manifests. Only one rule depends on an object's previous state.
 
 mod judge;
 mod questions;
@@ -19,16 +19,16 @@ use portcullis_referee::{
 };
 use serde_json::{Value, json};
 
-/// Of the mutated manifests one in so many is put before it, for each takes it some milliseconds.
-/// `PORTCULLIS_ONE_IN=1` takes all.
+/// Only one in this many mutated manifests is sent, because each takes several milliseconds. `PORTCULLIS_ONE_IN=1`
+/// sends all.
 const ONE_IN: usize = 8;
 
-/// The CRDs of the kinds that are not the Gateway API's.
+/// The CRDs that are not part of the Gateway API.
 const ENVOY_GATEWAYS: [&str; 2] =
     ["gateway.envoyproxy.io_backends.yaml", "gateway.envoyproxy.io_envoyproxies.yaml"];
 
 #[tokio::test]
-async fn an_api_server_says_what_we_say() {
+async fn admission_agrees_with_a_real_api_server() {
     let Some(referee) = Referee::find().filter(|_| is_possible()) else { return };
     let versions = crd::versions(&referee);
     let cluster = Cluster::start(Options::default()).await.unwrap();
@@ -60,11 +60,11 @@ async fn an_api_server_says_what_we_say() {
     a_classs_controller_never_changes(&api_server, &versions).await;
 }
 
-/// What was put before an API server, and its verdicts.
+/// The trials sent to an API server, and its verdicts.
 struct Inquiry<'a> {
     api_server: &'a ApiServer,
     versions: &'a [Version],
-    /// What it has stored.
+    /// The objects that it has stored.
     small: &'a [Value],
     trials: Vec<Trial>,
     verdicts: Vec<Verdict>,
@@ -77,15 +77,15 @@ impl Inquiry<'_> {
         self.trials.extend(parts);
     }
 
-    /// An API server takes no status with a creation and no spec with a status: two trials, but for what is about
-    /// one of both alone.
+    /// Splits a trial in two, because an API server ignores the status on creation and the spec in a status update.
+    /// A trial about only one of them gives one part.
     fn parts(&self, trial: Trial) -> impl Iterator<Item = Trial> {
         let version = &self.versions[trial.version];
         let site = trial.claim.site().map(|site| version.sites[site].path.starts_with("status"));
         let (mut of_spec, mut of_status) = (trial.clone(), trial);
         let status = of_spec.object.as_object_mut().unwrap().remove("status");
         if let Some(namespace) = of_spec.object["metadata"].get_mut("namespace") {
-            // Of the other namespaces none exists in the cluster, and an API server looks for it first.
+            // No other namespace exists in the cluster, and the API server checks that first.
             *namespace = json!("default");
         }
         let of_status = status.map(|status| {
@@ -97,7 +97,8 @@ impl Inquiry<'_> {
         of_spec.into_iter().chain(of_status.filter(|_| site != Some(false)))
     }
 
-    /// All cases by hand; of the generated ones no more than it takes to see each limit broken alone and kept.
+    /// Sends all hand-written cases, and only as many generated ones as it takes to cover each constraint on both
+    /// sides.
     async fn of_every_limit_and_rule(&mut self, referee: &Referee, rich: &[Value]) {
         let versions = self.versions;
         self.put(cases::trials(referee, versions, rich)).await;
@@ -125,8 +126,8 @@ impl Inquiry<'_> {
     }
 }
 
-/// That it may not is the only rule about an old value, so that whoever reads objects alone, such as `check`, can
-/// say of all else what the API server says.
+/// This is the only transition rule, so tools that see no old version, such as `check`, can match the API server on
+/// everything else.
 async fn a_classs_controller_never_changes(api_server: &ApiServer, versions: &[Version]) {
     let mut ruled = Vec::new();
     for version in versions {

@@ -1,5 +1,5 @@
-//! The commands over the Gateway API module's own examples and the suite's manifests: `check` refuses
-//! what the API server refuses, and the API server takes every status that `status` shows.
+//! The commands on the Gateway API's examples and the suite's manifests: `check` rejects what the API server
+//! rejects, and the API server accepts every status that `status` prints.
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +21,7 @@ fn manifests() -> Vec<PathBuf> {
     folders.iter().flat_map(|folder| go::yaml_files(folder)).collect()
 }
 
-/// The objects that the CRDs are about, with their files, in the namespaces that kubectl would choose.
+/// The objects that have one of the CRDs, with their files, in the namespaces that kubectl would choose.
 fn objects(referee: &Referee, versions: &[Version], files: &[PathBuf]) -> Vec<(PathBuf, Value)> {
     let is_known = |object: &Value| {
         versions.iter().any(|version| {
@@ -47,7 +47,7 @@ fn said(command: &str, file: &Path) -> Value {
 }
 
 #[test]
-fn check_refuses_what_the_api_server_refuses() {
+fn check_rejects_what_the_api_server_rejects() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let files = manifests();
@@ -77,7 +77,7 @@ fn check_refuses_what_the_api_server_refuses() {
 }
 
 #[test]
-fn the_api_server_takes_every_status_that_we_show() {
+fn the_api_server_accepts_every_status_that_we_print() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let objects = objects(&referee, &versions, &manifests());

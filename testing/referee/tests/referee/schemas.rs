@@ -1,5 +1,5 @@
-//! Every property of the CRDs has a field in portcullis-api's types, with the same type, limits,
-//! default and rules, and no field is without its property; in every served version.
+//! In every served version, CRD properties and the fields of portcullis-api's types correspond one to one, with the
+//! same type, limits, default and rules.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 type Line = (String, &'static str, String);
 
 #[test]
-fn our_types_say_what_the_crds_say() {
+fn our_types_match_the_crds() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let mut differences = Vec::new();
@@ -32,7 +32,7 @@ fn our_types_say_what_the_crds_say() {
 }
 
 #[test]
-fn every_served_version_of_our_kinds_has_a_crd_and_the_other_way_round() {
+fn our_served_versions_match_those_of_the_crds() {
     let Some(referee) = Referee::find() else { return };
     let theirs: BTreeSet<(String, String)> =
         crd::versions(&referee).into_iter().map(|version| (version.kind, version.api_version)).collect();
@@ -59,7 +59,7 @@ fn said_by_us(version: &Version) -> BTreeSet<Line> {
         .collect()
 }
 
-/// What every object has, and the root that holds it, is said by no CRD in the same words.
+/// Only `spec` and `status` are compared. CRDs describe the root and the common fields differently.
 fn is_ours_to_say(path: &str) -> bool {
     path.starts_with("spec") || path.starts_with("status")
 }
@@ -87,7 +87,7 @@ fn said_by_crd(version: &Version) -> BTreeSet<Line> {
     lines
 }
 
-/// A required field with a default never lacks: the default is what is said of it.
+/// A required field with a default is never missing, so only its default is compared.
 fn require(lines: &mut BTreeSet<Line>, path: String, schema: &Value, name: &Value) {
     let field = &schema["properties"][name.as_str().unwrap()];
     if field.get("default").is_none() {
@@ -134,7 +134,7 @@ fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
     }
 }
 
-/// A value as text; the order of an enumeration's values means nothing.
+/// A value as text, with enum values sorted.
 fn written(value: &Value) -> String {
     let mut value = value.clone();
     if let Some(values) = value.as_array_mut() {
@@ -143,7 +143,7 @@ fn written(value: &Value) -> String {
     value.to_string()
 }
 
-/// Whether a keyword's value limits anything: no length is below 0, and every integer is an int64.
+/// Whether a keyword's value constrains anything: no length is below 0, and every integer is an int64.
 fn limits(keyword: &str, value: &Value) -> bool {
     !(matches!(keyword, "minLength" | "minItems") && *value == 0 || *value == "int64")
 }

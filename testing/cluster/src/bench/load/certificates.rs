@@ -1,4 +1,4 @@
-//! Certificates under an authority of the measurement's own.
+//! The benchmark's CA and certificates.
 
 use std::sync::Arc;
 
@@ -13,27 +13,28 @@ use tokio_rustls::TlsConnector;
 
 use crate::Error;
 
-/// The TLS feature extension (RFC 7633), and the demand for a staple in it.
+/// The TLS feature extension (RFC 7633) with the value for OCSP must-staple.
 const TLS_FEATURE: (&[u64], &[u8]) = (&[1, 3, 6, 1, 5, 5, 7, 1, 24], &[0x30, 3, 2, 1, 5]);
 
-pub(super) struct Authority {
+pub(super) struct Ca {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-/// A certificate, as a Secret holds it and as a server shows it.
+/// A certificate, as Secret data and in DER.
 pub(super) struct Issued {
     pub(super) data: Value,
     pub(super) der: CertificateDer<'static>,
 }
 
-impl Authority {
+impl Ca {
     pub(super) fn new() -> Result<Self, Error> {
         let mut params = CertificateParams::new(Vec::<String>::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Ok(Self { issuer: CertifiedIssuer::self_signed(params, KeyPair::generate()?)? })
     }
 
-    /// A certificate for a name. One that demands a staple which it has not is refused by Envoy, and by Envoy alone.
+    /// Issues a certificate for a name. Envoy rejects a must-staple certificate without a staple; the native proxy
+    /// does not.
     pub(super) fn issue(&self, name: &str, demands_staple: bool) -> Result<Issued, Error> {
         let mut params = CertificateParams::new(vec![name.to_owned()])?;
         if demands_staple {
@@ -46,7 +47,7 @@ impl Authority {
         Ok(Issued { data, der: certificate.der().clone() })
     }
 
-    /// Who trusts this authority alone, and begins a session of its own each time.
+    /// A client that trusts only this CA and never resumes a session.
     pub(super) fn client(&self) -> Result<TlsConnector, Error> {
         let unusable = |error: String| Error::Measurement(format!("the authority: {error}"));
         let mut roots = RootCertStore::empty();

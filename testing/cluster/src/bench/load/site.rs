@@ -1,4 +1,4 @@
-//! What changes, and what is expected of it in the end.
+//! The objects that change, and their expected final state.
 
 use std::{
     net::SocketAddrV4,
@@ -13,7 +13,7 @@ use rustls::pki_types::CertificateDer;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{certificates::Authority, visitors::Question};
+use super::{certificates::Ca, clients::Request};
 use crate::{
     Error,
     bench::{
@@ -23,45 +23,47 @@ use crate::{
     },
 };
 
-/// The route that leads to one Service or another.
-pub(super) const TURNING: &str = "wavering";
-/// The Service whose endpoints are elsewhere and back.
-pub(super) const MOVING: &str = "wandering";
+/// The route that alternates between two Services.
+pub(super) const TOGGLED_ROUTE: &str = "wavering";
+/// The Service whose endpoint alternates between two backends.
+pub(super) const MOVED_SERVICE: &str = "wandering";
 /// The Secret whose certificate is replaced.
-const SHOWN: &str = "shown";
-/// The Secret that Envoy refuses.
-const POISONED: &str = "poisoned";
-/// What every host of the routes has.
+const ROTATED_SECRET: &str = "shown";
+/// The Secret that Envoy rejects.
+const REJECTED_SECRET: &str = "poisoned";
+/// The wildcard that covers all route hostnames.
 const HOSTS: &str = "*.example.test";
 
-/// Answers in a row that have to be the newest, so that each proxy has given some.
+/// The number of consecutive up-to-date responses required, so that every proxy has sent some.
 const IN_A_ROW: usize = 12;
 
 pub(super) struct Site {
-    authority: Authority,
+    authority: Ca,
     routes: Api<DynamicObject>,
     slices: Api<DynamicObject>,
     secrets: Api<DynamicObject>,
     gateways: Api<DynamicObject>,
     backends: [SocketAddrV4; 2],
-    /// The letters that [`TURNING`] and [`MOVING`] lead to.
+    /// The letters of the backends that [`TOGGLED_ROUTE`] and [`MOVED_SERVICE`] point to.
     letters: [u8; 2],
     certificate: CertificateDer<'static>,
 }
 
 impl Site {
-    /// Makes it all, and waits until it is served.
+    /// Creates the objects and waits until they are served.
     pub(super) async fn build(stage: &Stage) -> Result<Self, Error> {
-        let authority = Authority::new()?;
+        let authority = Ca::new()?;
         let certificate = authority.issue(HOSTS, false)?;
-        stage.create(Kind::Secret, [secret(SHOWN, &certificate.data)]).await?;
+        stage.create(Kind::Secret, [secret(ROTATED_SECRET, &certificate.data)]).await?;
         let poison = authority.issue("poisoned.test", true)?;
-        stage.create(Kind::Secret, [secret(POISONED, &poison.data)]).await?;
-        for (service, backend) in ["left", "right", MOVING].into_iter().zip(stage.backends.iter().cycle()) {
+        stage.create(Kind::Secret, [secret(REJECTED_SECRET, &poison.data)]).await?;
+        for (service, backend) in
+            ["left", "right", MOVED_SERVICE].into_iter().zip(stage.backends.iter().cycle())
+        {
             stage.create(Kind::Service, [objects::service(service)]).await?;
             stage.create(Kind::EndpointSlice, [objects::endpoints(service, *backend)]).await?;
         }
-        let routes = [objects::route(TURNING, "left"), objects::route(MOVING, MOVING)];
+        let routes = [objects::route(TOGGLED_ROUTE, "left"), objects::route(MOVED_SERVICE, MOVED_SERVICE)];
         stage.create(Kind::HttpRoute, routes).await?;
         let site = Self {
             authority,
@@ -79,29 +81,30 @@ impl Site {
         Ok(site)
     }
 
-    pub(super) fn authority(&self) -> &Authority {
+    pub(super) fn authority(&self) -> &Ca {
         &self.authority
     }
 
-    /// Makes a change: of a route, of endpoints, of a certificate and of listeners in turn.
+    /// Makes one change: to a route, endpoints, a certificate or the listeners, in rotation.
     pub(super) async fn change(&mut self, number: usize) -> Result<(), Error> {
         let side = (number / 4 + 1) % 2;
         let letter = if side == 0 { b'0' } else { b'1' };
         match number % 4 {
             0 => {
                 let service = if side == 0 { "left" } else { "right" };
-                patch(&self.routes, TURNING, &json!({"spec": {"rules": objects::rules(service)}})).await?;
+                patch(&self.routes, TOGGLED_ROUTE, &json!({"spec": {"rules": objects::rules(service)}}))
+                    .await?;
                 self.letters[0] = letter;
             }
             1 => {
                 let [zero, one] = self.backends;
                 let backend = if side == 0 { zero } else { one };
-                patch(&self.slices, MOVING, &json!({"ports": objects::ports(backend)})).await?;
+                patch(&self.slices, MOVED_SERVICE, &json!({"ports": objects::ports(backend)})).await?;
                 self.letters[1] = letter;
             }
             2 => {
                 let issued = self.authority.issue(HOSTS, false)?;
-                patch(&self.secrets, SHOWN, &json!({"stringData": issued.data})).await?;
+                patch(&self.secrets, ROTATED_SECRET, &json!({"stringData": issued.data})).await?;
                 self.certificate = issued.der;
             }
             _ => patch(&self.gateways, GATEWAY, &listeners((side == 1).then_some(number))).await?,
@@ -109,15 +112,15 @@ impl Site {
         Ok(())
     }
 
-    /// Waits until every proxy answers by the newest version of each.
-    pub(super) async fn await_newest(&self, address: SocketAddrV4, patience: Duration) -> Result<(), Error> {
+    /// Waits until every proxy serves the latest version of each object.
+    pub(super) async fn await_newest(&self, address: SocketAddrV4, limit: Duration) -> Result<(), Error> {
         let client = self.authority.client()?;
         let began = Instant::now();
         let (mut in_a_row, mut last) = (0, String::new());
         while in_a_row < IN_A_ROW {
-            let turning = Question { address, host: objects::host(TURNING), tls: Some(client.clone()) };
-            let moving = Question { address, host: objects::host(MOVING), tls: None };
-            match (turning.ask().await, moving.ask().await) {
+            let turning = Request { address, host: objects::host(TOGGLED_ROUTE), tls: Some(client.clone()) };
+            let moving = Request { address, host: objects::host(MOVED_SERVICE), tls: None };
+            match (turning.send().await, moving.send().await) {
                 (Ok(turning), Ok(moving))
                     if [turning.letter, moving.letter] == self.letters
                         && turning.certificate.as_ref() == Some(&self.certificate) =>
@@ -132,9 +135,9 @@ impl Site {
                     sleep(Duration::from_millis(20)).await;
                 }
             }
-            if began.elapsed() > patience {
+            if began.elapsed() > limit {
                 let wanted = self.letters.map(char::from);
-                return Err(Error::Measurement(format!("not {wanted:?} after {patience:?}: {last}")));
+                return Err(Error::Measurement(format!("not {wanted:?} after {limit:?}: {last}")));
             }
         }
         Ok(())
@@ -145,7 +148,7 @@ fn secret(name: &str, data: &Value) -> Value {
     json!({"metadata": {"name": name}, "type": "kubernetes.io/tls", "stringData": data})
 }
 
-/// The Gateway's listeners, with one more for a host that is `extra`.
+/// The Gateway's listeners, with an additional one if `extra` is set.
 fn listeners(extra: Option<usize>) -> Value {
     let https = |name: &str, hostname: &str, secret: &str| {
         let tls = json!({"certificateRefs": [{"name": secret}]});
@@ -153,10 +156,10 @@ fn listeners(extra: Option<usize>) -> Value {
     };
     let mut listeners = vec![
         objects::http_listener(),
-        https("https", HOSTS, SHOWN),
-        https("poisoned", "poisoned.test", POISONED),
+        https("https", HOSTS, ROTATED_SECRET),
+        https("poisoned", "poisoned.test", REJECTED_SECRET),
     ];
-    listeners.extend(extra.map(|number| https("extra", &format!("extra-{number}.test"), SHOWN)));
+    listeners.extend(extra.map(|number| https("extra", &format!("extra-{number}.test"), ROTATED_SECRET)));
     json!({"spec": {"listeners": listeners}})
 }
 

@@ -1,13 +1,13 @@
-//! Where a port of a Service leads.
+//! The endpoints of a Service port.
 
 use std::{net::SocketAddr, str::FromStr};
 
 use k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
 use kube::ResourceExt;
 
-use super::fronts::Target;
+use super::frontends::Target;
 
-/// The endpoints that are ready, else those that end and serve on meanwhile (KEP-1669).
+/// The ready endpoints, or else those that are terminating but still serving (KEP-1669).
 pub(super) fn of<'a>(
     target: &Target,
     slices: impl Iterator<Item = &'a EndpointSlice> + Clone,

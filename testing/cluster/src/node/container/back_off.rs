@@ -1,21 +1,21 @@
-//! The wait before a restart.
+//! The restart back-off.
 
 use std::time::Duration;
 
 use crate::node::{
-    limits::{FIRST_BACK_OFF, LONGEST_BACK_OFF, STEADY},
-    state::Ended,
+    limits::{BACK_OFF_RESET, FIRST_BACK_OFF, LONGEST_BACK_OFF},
+    state::Termination,
 };
 
-/// Doubles from restart to restart until a run was steady.
+/// Doubles with each restart, and resets after a long run.
 #[derive(Debug, Default)]
 pub(crate) struct BackOff(Option<Duration>);
 
 impl BackOff {
-    /// The wait after a run; none after the first one, or after a steady one.
-    pub(crate) fn next(&mut self, ended: &Ended) -> Duration {
+    /// The delay after a run. Zero after the first run and after a long one.
+    pub(crate) fn next(&mut self, ended: &Termination) -> Duration {
         let ran = ended.finished.duration_since(ended.started).unsigned_abs();
-        let wait = if ran >= STEADY { Duration::ZERO } else { self.0.unwrap_or_default() };
+        let wait = if ran >= BACK_OFF_RESET { Duration::ZERO } else { self.0.unwrap_or_default() };
         self.0 = Some(if wait.is_zero() { FIRST_BACK_OFF } else { (wait * 2).min(LONGEST_BACK_OFF) });
         wait
     }
@@ -27,8 +27,8 @@ mod tests {
 
     use super::*;
 
-    fn ended(seconds: i64) -> Ended {
-        Ended {
+    fn ended(seconds: i64) -> Termination {
+        Termination {
             code: 1,
             signal: None,
             reason: "Error",
@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn it_doubles_to_its_limit_and_starts_over_after_a_steady_run() {
+    fn back_off_doubles_to_its_limit_and_resets_after_a_long_run() {
         let mut back_off = BackOff::default();
         let waits: Vec<u64> = (0..9).map(|_| back_off.next(&ended(3)).as_secs()).collect();
         assert_eq!(waits, [0, 1, 2, 4, 8, 16, 32, 60, 60]);

@@ -1,4 +1,4 @@
-//! Taking what a container prints, line by line.
+//! Captures a container's output line by line.
 
 use std::sync::Arc;
 
@@ -26,8 +26,7 @@ pub(crate) fn copy(process: &mut Process, output: &Arc<Output>) -> JoinSet<()> {
     copying
 }
 
-/// Waits for the rest of a process's output. A child of it that lives on may hold the output open;
-/// what that one prints is lost.
+/// Waits briefly for the remaining output. A surviving child process may keep the pipe open; its output is lost.
 pub(crate) async fn finish(mut copying: JoinSet<()>) {
     let rest = async { while copying.join_next().await.is_some() {} };
     if timeout(LAST_OUTPUT, rest).await.is_err() {

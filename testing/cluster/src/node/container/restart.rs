@@ -1,8 +1,8 @@
-//! Whether a container is started again.
+//! Restart policies.
 
 use k8s_openapi::api::core::v1::PodSpec;
 
-use crate::node::state::Ended;
+use crate::node::state::Termination;
 
 /// Source: `PodSpec.restartPolicy` field documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl Restart {
         }
     }
 
-    /// The policy of its init containers, which end for good once they succeed.
+    /// The policy of its init containers, which are not restarted after they succeed.
     pub(crate) fn of_init(spec: &PodSpec) -> Self {
         match Self::of_pod(spec) {
             Self::Always | Self::OnFailure => Self::OnFailure,
@@ -30,7 +30,7 @@ impl Restart {
         }
     }
 
-    pub(crate) fn again(self, ended: &Ended) -> bool {
+    pub(crate) fn again(self, ended: &Termination) -> bool {
         match self {
             Self::Always => true,
             Self::OnFailure => !ended.succeeded(),

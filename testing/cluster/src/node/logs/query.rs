@@ -1,4 +1,4 @@
-//! What a reader of logs asks for.
+//! The parameters of a log request.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use jiff::{SignedDuration, Timestamp};
@@ -29,29 +29,30 @@ pub(crate) struct QueryError {
 
 impl Query {
     pub(crate) fn parse(query: &str, now: Timestamp) -> Result<Self, QueryError> {
-        let mut asked = Self::default();
+        let mut parsed = Self::default();
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            let refuse = |expected| QueryError { name: name.to_string(), value: value.to_string(), expected };
-            let flag = || value.parse().map_err(|_| refuse("true or false"));
-            let number = || value.parse().map_err(|_| refuse("a number"));
+            let invalid =
+                |expected| QueryError { name: name.to_string(), value: value.to_string(), expected };
+            let flag = || value.parse().map_err(|_| invalid("true or false"));
+            let number = || value.parse().map_err(|_| invalid("a number"));
             match &*name {
-                "follow" => asked.follow = flag()?,
-                "previous" => asked.previous = flag()?,
-                "timestamps" => asked.timestamps = flag()?,
-                "tailLines" => asked.tail = Some(number()?),
-                "limitBytes" => asked.limit_bytes = Some(number()?),
-                "sinceTime" => asked.since = Some(value.parse().map_err(|_| refuse("an RFC 3339 time"))?),
+                "follow" => parsed.follow = flag()?,
+                "previous" => parsed.previous = flag()?,
+                "timestamps" => parsed.timestamps = flag()?,
+                "tailLines" => parsed.tail = Some(number()?),
+                "limitBytes" => parsed.limit_bytes = Some(number()?),
+                "sinceTime" => parsed.since = Some(value.parse().map_err(|_| invalid("an RFC 3339 time"))?),
                 "sinceSeconds" => {
-                    let seconds = value.parse().map_err(|_| refuse("a number of seconds"))?;
-                    asked.since = now.checked_sub(SignedDuration::from_secs(seconds)).ok();
+                    let seconds = value.parse().map_err(|_| invalid("a number of seconds"))?;
+                    parsed.since = now.checked_sub(SignedDuration::from_secs(seconds)).ok();
                 }
                 _ => {}
             }
         }
-        Ok(asked)
+        Ok(parsed)
     }
 
-    /// The lines that are there now and asked for.
+    /// The selected lines among those buffered now.
     pub(crate) fn select(&self, ring: &Ring) -> Bytes {
         let kept = ring.lines().len();
         let skipped = self.tail.map_or(0, |tail| kept.saturating_sub(tail));
@@ -60,7 +61,7 @@ impl Query {
         text
     }
 
-    /// Lines as a reader gets them.
+    /// Formats lines for the response.
     pub(crate) fn render<'a>(&self, lines: impl Iterator<Item = &'a Line>) -> Bytes {
         let mut text = BytesMut::new();
         for line in lines.filter(|line| self.since.is_none_or(|since| line.at >= since)) {

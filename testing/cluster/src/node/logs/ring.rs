@@ -14,7 +14,7 @@ pub(crate) struct Line {
     pub(crate) text: Bytes,
 }
 
-/// Lines in the order they came; each has a number, and the oldest are forgotten.
+/// A bounded buffer of numbered lines that drops the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Ring {
     lines: VecDeque<Line>,

@@ -1,5 +1,5 @@
-//! A pod's containers in their order: init containers one after the other, then the others together.
-//! Init containers that stay (sidecars) are started in turn and ended last.
+//! Runs a pod's containers in order: init containers sequentially, then the others concurrently. Sidecars start in
+//! their position among the init containers and stop last.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::node::{
     status::{is_passed, is_sidecar},
 };
 
-/// Runs them until they are over or stopped.
+/// Runs the containers until they finish or are stopped.
 pub(super) async fn run(run: &PodRun, sandbox: &Sandbox) {
     let init = run.spec.init_containers.as_deref().unwrap_or_default();
     let turn = watch::Sender::new(0);
@@ -36,7 +36,7 @@ pub(super) async fn run(run: &PodRun, sandbox: &Sandbox) {
     futures::join!(others, sidecars);
 }
 
-/// Runs a sidecar from its turn on.
+/// Runs a sidecar once the init containers before it are done.
 async fn sidecar(
     run: &PodRun,
     sandbox: &Sandbox,
@@ -54,7 +54,7 @@ async fn sidecar(
     }
 }
 
-/// Runs the init containers; false when one failed for good or the pod is to end.
+/// Runs the init containers. Returns false if one failed permanently or the pod must stop.
 async fn in_order(run: &PodRun, sandbox: &Sandbox, init: &[Container], turn: &watch::Sender<usize>) -> bool {
     for (at, container) in init.iter().enumerate() {
         turn.send_replace(at);
@@ -66,7 +66,7 @@ async fn in_order(run: &PodRun, sandbox: &Sandbox, init: &[Container], turn: &wa
             state
                 .containers
                 .get(&container.name)
-                .is_some_and(|report| is_passed(container, report) || report.over)
+                .is_some_and(|report| is_passed(container, report) || report.finished)
         });
         tokio::select! {
             _ = passed => {}

@@ -1,4 +1,4 @@
-//! The end of a pod.
+//! Pod deletion.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -15,18 +15,19 @@ use crate::node::{
     status,
 };
 
-/// Lets a pod live until it is over and asked to go, or gone, and tells it when it is to stop.
-pub(super) async fn until_asked(
+/// Runs `life` and signals `stop` when deletion is requested. Returns when `life` has finished and the pod is being
+/// deleted or no longer exists.
+pub(super) async fn run_until_deleted(
     mut pod: watch::Receiver<Arc<Pod>>,
     stop: &watch::Sender<Option<Duration>>,
     life: impl Future<Output = ()>,
 ) -> End {
     let mut life = pin!(life);
-    let (mut over, mut asked) = (false, false);
+    let (mut finished, mut asked) = (false, false);
     pod.mark_changed();
     loop {
         tokio::select! {
-            () = &mut life, if !over => over = true,
+            () = &mut life, if !finished => finished = true,
             changed = pod.changed() => match changed {
                 Ok(()) => {
                     let grace = grace(&pod.borrow_and_update());
@@ -37,27 +38,27 @@ pub(super) async fn until_asked(
                 }
                 Err(_) => {
                     stop.send_replace(Some(Duration::ZERO));
-                    if !over {
+                    if !finished {
                         life.await;
                     }
                     return End::Gone;
                 }
             },
         }
-        if over && asked {
-            return End::Asked;
+        if finished && asked {
+            return End::DeletionRequested;
         }
     }
 }
 
-/// How long a pod may take to end, once it is asked to.
+/// The deletion grace period, if deletion was requested.
 fn grace(pod: &Pod) -> Option<Duration> {
     pod.metadata.deletion_timestamp.as_ref()?;
     let seconds = pod.metadata.deletion_grace_period_seconds.unwrap_or(GRACE_SECONDS);
     Some(Duration::from_secs(u64::try_from(seconds).unwrap_or_default()))
 }
 
-/// Writes how the pod ended, and removes it from the API server.
+/// Writes the final status and deletes the Pod object.
 pub(super) async fn remove(run: &PodRun) {
     if let Err(error) = status::write(run).await {
         tracing::debug!(pod = %run.name, %error, "the last status is not written");
@@ -71,7 +72,7 @@ pub(super) async fn remove(run: &PodRun) {
     loop {
         match pods.delete(&run.name, &parameters).await {
             Ok(_) => return,
-            Err(kube::Error::Api(refusal)) if refusal.is_not_found() || refusal.is_conflict() => return,
+            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => return,
             Err(error) => {
                 tracing::warn!(pod = %run.name, %error, "pod is not removed and will be tried again");
             }
@@ -96,14 +97,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_pod_that_is_asked_to_go_stops_with_its_grace() {
+    async fn a_deleted_pod_stops_with_its_grace_period() {
         let (shown, pod_seen) = watch::channel(pod(false));
         let (stop, stopped) = watch::channel(None);
         let life = async { _ = stopped.clone().wait_for(Option::is_some).await };
-        let (end, ()) = tokio::join!(until_asked(pod_seen, &stop, life), async {
+        let (end, ()) = tokio::join!(run_until_deleted(pod_seen, &stop, life), async {
             shown.send_replace(pod(true));
         });
-        assert_eq!(end, End::Asked);
+        assert_eq!(end, End::DeletionRequested);
         assert_eq!(*stopped.borrow(), Some(Duration::from_secs(7)));
     }
 
@@ -113,17 +114,17 @@ mod tests {
         let (stop, stopped) = watch::channel(None);
         let life = async { _ = stopped.clone().wait_for(Option::is_some).await };
         drop(shown);
-        assert_eq!(until_asked(pod_seen, &stop, life).await, End::Gone);
+        assert_eq!(run_until_deleted(pod_seen, &stop, life).await, End::Gone);
         assert_eq!(*stopped.borrow(), Some(Duration::ZERO));
     }
 
     #[tokio::test]
-    async fn a_pod_that_is_over_waits_to_be_asked() {
+    async fn a_finished_pod_waits_for_deletion() {
         let (shown, pod_seen) = watch::channel(pod(false));
         let (stop, _stopped) = watch::channel(None);
-        let mut end = pin!(until_asked(pod_seen, &stop, std::future::ready(())));
+        let mut end = pin!(run_until_deleted(pod_seen, &stop, std::future::ready(())));
         assert!(futures::poll!(&mut end).is_pending());
         shown.send_replace(pod(true));
-        assert_eq!(end.await, End::Asked);
+        assert_eq!(end.await, End::DeletionRequested);
     }
 }

@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 /// Succeeds with a status from 200 to 399 (`HTTPGetAction`); certificates are not verified.
 ///
 /// # Errors
-/// What is wrong, in words for a person.
+/// A description of the failure.
 pub(crate) async fn get(host: &str, port: u16, action: &HTTPGetAction) -> Result<(), String> {
     let stream = TcpStream::connect((host, port)).await.map_err(|error| error.to_string())?;
     let request = request(host, port, action)?;
@@ -85,8 +85,7 @@ fn connector() -> Result<TlsConnector, String> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// A probe asks whether somebody answers, not who (`HTTPGetAction.scheme`: "the certificate is not
-/// verified").
+/// Accepts any certificate (`HTTPGetAction.scheme`: "the certificate is not verified").
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 
@@ -139,7 +138,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers one request, and gives its head.
+    /// Responds to one request and returns its head.
     async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, status: &str) -> String {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn any_certificate_will_do() {
+    async fn the_certificate_is_not_verified() {
         let certified = portcullis_testkit::CertAndKey::self_signed(&["other.example"]);
         let key = certified.private_key();
         let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))

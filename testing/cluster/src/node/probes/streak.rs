@@ -1,6 +1,6 @@
-//! From single answers to verdicts.
+//! Success and failure thresholds.
 
-/// How many answers of one kind have come in a row, and how many make a verdict.
+/// Counts consecutive equal probe results.
 #[derive(Debug)]
 pub(crate) struct Streak {
     successes: u32,
@@ -10,12 +10,12 @@ pub(crate) struct Streak {
 }
 
 impl Streak {
-    /// `successes` and `failures` in a row make a verdict (`Probe.successThreshold`, `.failureThreshold`).
+    /// Takes `Probe.successThreshold` and `Probe.failureThreshold`.
     pub(crate) fn new(successes: u32, failures: u32) -> Self {
         Self { successes: successes.max(1), failures: failures.max(1), last: None, length: 0 }
     }
 
-    /// Counts an answer; true when with it there are just enough for a verdict.
+    /// Records a result. Returns true exactly when it reaches the threshold.
     pub(crate) fn record(&mut self, success: bool) -> bool {
         self.length = if self.last == Some(success) { self.length.saturating_add(1) } else { 1 };
         self.last = Some(success);
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_enough_answers_in_a_row_make_a_verdict_and_once() {
+    fn a_threshold_is_reported_once_after_enough_consecutive_results() {
         let mut streak = Streak::new(1, 3);
         let answers = [false, false, true, true, false, false, false, false, true];
         let verdicts = answers.map(|answer| streak.record(answer));

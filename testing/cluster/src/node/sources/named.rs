@@ -1,10 +1,10 @@
-//! What a pod's specification names.
+//! Finds the Secrets, ConfigMaps and tokens that a pod spec references.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::{Container, PodSpec, Volume};
 
-use super::{Claim, Source};
+use super::{Source, TokenSpec};
 use crate::node::volumes::{Projection, projections};
 
 /// The Secrets and ConfigMaps of a pod's volumes and environments.
@@ -20,7 +20,7 @@ pub(crate) fn named(spec: &PodSpec) -> BTreeSet<Source> {
 }
 
 /// The tokens of a pod's volumes.
-pub(crate) fn claims(spec: &PodSpec) -> BTreeSet<Claim> {
+pub(crate) fn claims(spec: &PodSpec) -> BTreeSet<TokenSpec> {
     let tokens = all_projections(spec).filter_map(|projection| match projection {
         Projection::Token { claim, .. } => Some(claim),
         _ => None,

@@ -10,14 +10,14 @@ use k8s_openapi::api::{
 use kube::{Api, Client, api::PostParams};
 use tokio::sync::watch::Sender;
 
-use super::{Claim, Inputs};
+use super::{Inputs, TokenSpec};
 use crate::node::limits::RETRY;
 
-/// Asks for each token, and again when four fifths of its life are over, for as long as it is polled.
+/// Requests each token and renews it at 80 % of its lifetime, until dropped.
 pub(crate) async fn request_tokens(
     client: Client,
     pod: &Pod,
-    claims: BTreeSet<Claim>,
+    claims: BTreeSet<TokenSpec>,
     inputs: Sender<Inputs>,
 ) {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
@@ -27,14 +27,14 @@ pub(crate) async fn request_tokens(
         claims.into_iter().map(|claim| renew(&accounts, account.unwrap_or("default"), pod, claim, &inputs));
     let mut renewals: FuturesUnordered<_> = renewals.collect();
     while renewals.next().await.is_some() {}
-    std::future::pending::<()>().await; // a pod that asks for none
+    std::future::pending::<()>().await; // the pod requests no tokens
 }
 
 async fn renew(
     accounts: &Api<ServiceAccount>,
     account: &str,
     pod: &Pod,
-    claim: Claim,
+    claim: TokenSpec,
     inputs: &Sender<Inputs>,
 ) {
     let request = request(pod, &claim);
@@ -57,7 +57,7 @@ async fn renew(
     }
 }
 
-fn request(pod: &Pod, claim: &Claim) -> TokenRequest {
+fn request(pod: &Pod, claim: &TokenSpec) -> TokenRequest {
     TokenRequest {
         spec: Some(TokenRequestSpec {
             audiences: claim.audience.clone().map(|audience| vec![audience]),

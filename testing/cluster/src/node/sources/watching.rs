@@ -1,4 +1,4 @@
-//! Watching what a pod names, each object by itself as a kubelet does.
+//! Watches each Secret and ConfigMap that a pod references individually, as the kubelet does.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,7 +12,7 @@ use tokio::sync::watch::Sender;
 
 use super::{Entries, Inputs, Source};
 
-/// Keeps the inputs up to date for as long as it is polled.
+/// Keeps the inputs up to date until dropped.
 pub(crate) async fn watch(client: Client, namespace: &str, named: BTreeSet<Source>, inputs: Sender<Inputs>) {
     let streams = named.into_iter().map(|source| match &source {
         Source::Secret(name) => {
@@ -35,7 +35,7 @@ pub(crate) async fn watch(client: Client, namespace: &str, named: BTreeSet<Sourc
             Err(error) => tracing::debug!(namespace, %source, %error, "watch failed and will be tried again"),
         }
     }
-    std::future::pending::<()>().await; // a pod that names nothing
+    std::future::pending::<()>().await; // the pod references nothing
 }
 
 fn of_secret(secret: Secret) -> Entries {

@@ -4,9 +4,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Pod, PodCondition, PodSpec};
 
 use super::{is_passed, is_sidecar, whole_seconds};
-use crate::node::state::{Preparation, Report, State};
+use crate::node::state::{ContainerRecord, Preparation, State};
 
-/// What a condition says: true, or why not.
+/// A condition: true, or a reason and a message.
 type Verdict = Result<(), (&'static str, String)>;
 
 /// The conditions that a kubelet writes; each keeps the time of its last change.
@@ -50,23 +50,24 @@ fn find<'a>(conditions: &'a [PodCondition], kind: &str) -> Option<&'a PodConditi
 fn prepared(state: &State) -> Verdict {
     match &state.preparation {
         Preparation::Waiting(message) => Err(("ContainerCreating", message.clone())),
-        Preparation::Whole if state.address.is_none() => Err(("ContainerCreating", String::new())),
-        Preparation::Whole => Ok(()),
+        Preparation::Ready if state.address.is_none() => Err(("ContainerCreating", String::new())),
+        Preparation::Ready => Ok(()),
     }
 }
 
 fn initialized(spec: &PodSpec, state: &State) -> Verdict {
-    let incomplete = |(container, report): (&Container, &Report)| !is_passed(container, report);
+    let incomplete = |(container, report): (&Container, &ContainerRecord)| !is_passed(container, report);
     let names = names(spec.init_containers.as_deref().unwrap_or_default(), state, incomplete);
-    if names.is_empty() && (state.preparation == Preparation::Whole || spec.init_containers.is_none()) {
+    if names.is_empty() && (state.preparation == Preparation::Ready || spec.init_containers.is_none()) {
         return Ok(());
     }
     Err(("ContainersNotInitialized", format!("containers with incomplete status: [{}]", names.join(" "))))
 }
 
 fn containers_ready(spec: &PodSpec, state: &State) -> Verdict {
-    let unready = |(_, report): (&Container, &Report)| !report.ready;
-    let sidecar = |(container, report): (&Container, &Report)| is_sidecar(container) && !report.ready;
+    let unready = |(_, report): (&Container, &ContainerRecord)| !report.ready;
+    let sidecar =
+        |(container, report): (&Container, &ContainerRecord)| is_sidecar(container) && !report.ready;
     let mut unready_names = names(spec.init_containers.as_deref().unwrap_or_default(), state, sidecar);
     unready_names.extend(names(&spec.containers, state, unready));
     if unready_names.is_empty() {
@@ -91,7 +92,7 @@ fn gates_open(pod: &Pod, spec: &PodSpec) -> Verdict {
 fn names<'a>(
     containers: &'a [Container],
     state: &'a State,
-    chosen: impl Fn((&'a Container, &'a Report)) -> bool,
+    chosen: impl Fn((&'a Container, &'a ContainerRecord)) -> bool,
 ) -> Vec<&'a str> {
     let known =
         containers.iter().filter_map(|container| Some((container, state.containers.get(&container.name)?)));

@@ -6,9 +6,9 @@ use k8s_openapi::api::core::v1::{
 };
 
 use super::whole_seconds;
-use crate::node::state::{Ended, Phase, Report};
+use crate::node::state::{ContainerRecord, Phase, Termination};
 
-pub(super) fn status(container: &Container, report: &Report) -> ContainerStatus {
+pub(super) fn status(container: &Container, report: &ContainerRecord) -> ContainerStatus {
     let image = container.image.clone().unwrap_or_default();
     ContainerStatus {
         name: container.name.clone(),
@@ -37,11 +37,11 @@ fn state(phase: &Phase) -> ContainerState {
             running: Some(ContainerStateRunning { started_at: Some(whole_seconds(*since)) }),
             ..ContainerState::default()
         },
-        Phase::Ended(ended) => terminated(ended),
+        Phase::Termination(ended) => terminated(ended),
     }
 }
 
-fn terminated(ended: &Ended) -> ContainerState {
+fn terminated(ended: &Termination) -> ContainerState {
     ContainerState {
         terminated: Some(ContainerStateTerminated {
             container_id: Some(ended.id.clone()),

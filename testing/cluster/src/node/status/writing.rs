@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::status;
 use crate::node::{limits::RETRY, pod::PodRun};
 
-/// Writes the status whenever it changes, for as long as it is polled.
+/// Writes the status whenever it changes, until dropped.
 pub(crate) async fn keep(run: &PodRun) {
     let (mut state, mut pod) = (run.state.subscribe(), run.pod.clone());
     loop {
@@ -30,7 +30,7 @@ pub(crate) async fn keep(run: &PodRun) {
     }
 }
 
-/// Writes the status if it is not what was written last. A pod that is gone needs none.
+/// Writes the status if it has changed since the last write. A deleted pod is not an error.
 pub(crate) async fn write(run: &PodRun) -> kube::Result<()> {
     let pod = run.pod.borrow().clone();
     let now = Timestamp::now();
@@ -48,15 +48,15 @@ pub(crate) async fn write(run: &PodRun) -> kube::Result<()> {
     let pods: Api<Pod> = Api::namespaced(run.node.client.clone(), &run.namespace);
     match pods.patch_status(&run.name, &PatchParams::default(), &Patch::Strategic(patch)).await {
         Ok(_) => {}
-        Err(kube::Error::Api(refusal)) if refusal.is_not_found() || refusal.is_conflict() => {}
+        Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
         Err(error) => return Err(error),
     }
     run.written.send_replace(Some(status));
     Ok(())
 }
 
-/// The whole status, for the pod of this uid alone. Conditions of others stay: their list is merged by
-/// type. So would be the list of addresses, by address; it is to be replaced.
+/// A strategic merge patch of the whole status, valid only for this UID. Conditions are merged by type, which keeps
+/// those of other writers. `podIPs` would be merged too, so it is replaced explicitly.
 fn patch(uid: &str, status: &PodStatus) -> kube::Result<Value> {
     let mut status = serde_json::to_value(status).map_err(kube::Error::SerdeError)?;
     if let Some(addresses) = status.get_mut("podIPs").and_then(Value::as_array_mut) {

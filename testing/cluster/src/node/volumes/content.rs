@@ -1,4 +1,4 @@
-//! The files of a volume, from what is known of what it names.
+//! Computes a volume's files from the pod's inputs.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{DownwardAPIVolumeFile, KeyToPath, Pod};
 use super::Projection;
 use crate::node::{
     fields,
-    sources::{Inputs, Lacking, Source},
+    sources::{Inputs, MissingInput, Source},
 };
 
 /// Files by their path below the volume.
@@ -20,22 +20,22 @@ pub(crate) struct File {
     pub(crate) mode: u32,
 }
 
-/// The files of a volume; a later part's file takes the place of an earlier one's.
+/// The files of a volume. A later projection overrides an earlier one's file.
 ///
 /// # Errors
-/// When something that is not optional is not there.
-pub(crate) fn files(parts: &[Projection], pod: &Pod, inputs: &Inputs) -> Result<Files, Lacking> {
+/// If a required input is missing.
+pub(crate) fn files(parts: &[Projection], pod: &Pod, inputs: &Inputs) -> Result<Files, MissingInput> {
     let mut files = Files::new();
     for part in parts {
         match part {
             Projection::Entries { source, items, optional, mode } => {
                 files.extend(entries(source, items.as_deref(), *optional, *mode, inputs)?);
             }
-            Projection::Facts { items, mode } => {
+            Projection::DownwardApi { items, mode } => {
                 files.extend(items.iter().map(|item| fact(item, pod, *mode)));
             }
             Projection::Token { claim, path, mode } => {
-                let token = inputs.tokens.get(claim).ok_or(Lacking::Token)?;
+                let token = inputs.tokens.get(claim).ok_or(MissingInput::Token)?;
                 files.insert(PathBuf::from(path), file(token.as_bytes(), *mode));
             }
         }
@@ -49,7 +49,7 @@ fn entries(
     optional: bool,
     mode: i32,
     inputs: &Inputs,
-) -> Result<Vec<(PathBuf, File)>, Lacking> {
+) -> Result<Vec<(PathBuf, File)>, MissingInput> {
     let Some(entries) = inputs.entries(source, optional)? else {
         return Ok(Vec::new());
     };
@@ -61,7 +61,7 @@ fn entries(
         match entries.get(&item.key) {
             Some(data) => files.push((PathBuf::from(&item.path), file(data, item.mode.unwrap_or(mode)))),
             None if optional => {}
-            None => return Err(Lacking::Key(source.clone(), item.key.clone())),
+            None => return Err(MissingInput::Key(source.clone(), item.key.clone())),
         }
     }
     Ok(files)
@@ -85,7 +85,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{super::projections, *};
-    use crate::node::sources::Claim;
+    use crate::node::sources::TokenSpec;
 
     fn inputs() -> Inputs {
         let entries = |pairs: &[(&str, &str)]| {
@@ -98,11 +98,11 @@ mod tests {
                 (Source::ConfigMap("ca".into()), entries(&[("ca.crt", "A")])),
                 (Source::Secret("none".into()), None),
             ]),
-            tokens: BTreeMap::from([(Claim { audience: None, seconds: 3607 }, "T".to_owned())]),
+            tokens: BTreeMap::from([(TokenSpec { audience: None, seconds: 3607 }, "T".to_owned())]),
         }
     }
 
-    fn layout(volume: Value) -> Result<Vec<(String, String, u32)>, Lacking> {
+    fn layout(volume: Value) -> Result<Vec<(String, String, u32)>, MissingInput> {
         let mut volume = volume;
         volume["name"] = json!("v");
         let volume: Volume = serde_json::from_value(volume).unwrap();
@@ -132,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_waited_for_unless_optional() {
+    fn a_missing_source_blocks_the_volume_unless_optional() {
         let missing = layout(json!({"secret": {"secretName": "none"}}));
-        assert_eq!(missing, Err(Lacking::Source(Source::Secret("none".into()))));
+        assert_eq!(missing, Err(MissingInput::Source(Source::Secret("none".into()))));
         assert_eq!(layout(json!({"secret": {"secretName": "none", "optional": true}})), Ok(Vec::new()));
         let unread = layout(json!({"configMap": {"name": "new", "optional": true}}));
-        assert_eq!(unread, Err(Lacking::Unread(Source::ConfigMap("new".into()))));
+        assert_eq!(unread, Err(MissingInput::Unread(Source::ConfigMap("new".into()))));
         let key = layout(json!({"configMap": {"name": "ca", "items": [{"key": "x", "path": "x"}]}}));
-        assert_eq!(key, Err(Lacking::Key(Source::ConfigMap("ca".into()), "x".into())));
+        assert_eq!(key, Err(MissingInput::Key(Source::ConfigMap("ca".into()), "x".into())));
     }
 
     #[test]

@@ -1,13 +1,13 @@
-//! Secret, ConfigMap, downward API and projected volumes as one: a list of projections.
+//! Represents Secret, ConfigMap, downward API and projected volumes uniformly, as a list of projections.
 
 use k8s_openapi::api::core::v1::{DownwardAPIVolumeFile, KeyToPath, Volume, VolumeProjection};
 
-use crate::node::sources::{Claim, Source};
+use crate::node::sources::{Source, TokenSpec};
 
-/// The mode of a file that nothing else is said of (`defaultMode` field documentation).
+/// The default file mode (`defaultMode` field documentation).
 const DEFAULT_MODE: i32 = 0o644;
 
-/// The lifetime of a token that nothing is said of (`ServiceAccountTokenProjection.expirationSeconds`).
+/// The default token lifetime (`ServiceAccountTokenProjection.expirationSeconds`).
 const TOKEN_SECONDS: i64 = 3600;
 
 /// A part of a volume.
@@ -15,10 +15,10 @@ const TOKEN_SECONDS: i64 = 3600;
 pub(crate) enum Projection {
     /// Entries of a Secret or ConfigMap: those that are listed, or all under their keys.
     Entries { source: Source, items: Option<Vec<KeyToPath>>, optional: bool, mode: i32 },
-    /// Facts about the pod.
-    Facts { items: Vec<DownwardAPIVolumeFile>, mode: i32 },
+    /// Downward API fields.
+    DownwardApi { items: Vec<DownwardAPIVolumeFile>, mode: i32 },
     /// A token of the pod's service account.
-    Token { claim: Claim, path: String, mode: i32 },
+    Token { claim: TokenSpec, path: String, mode: i32 },
 }
 
 /// The parts of a volume that holds files from the API; None for other volumes.
@@ -42,14 +42,17 @@ pub(crate) fn projections(volume: &Volume) -> Option<Vec<Projection>> {
     }
     if let Some(facts) = &volume.downward_api {
         let items = facts.items.clone().unwrap_or_default();
-        return Some(vec![Projection::Facts { items, mode: facts.default_mode.unwrap_or(DEFAULT_MODE) }]);
+        return Some(vec![Projection::DownwardApi {
+            items,
+            mode: facts.default_mode.unwrap_or(DEFAULT_MODE),
+        }]);
     }
     let projected = volume.projected.as_ref()?;
     let mode = projected.default_mode.unwrap_or(DEFAULT_MODE);
     projected.sources.iter().flatten().map(|part| projected_part(part, mode)).collect()
 }
 
-/// None for a kind of source that this node does not know: the volume is then none of its volumes.
+/// `None` for an unsupported source, which makes the whole volume unsupported.
 fn projected_part(part: &VolumeProjection, mode: i32) -> Option<Projection> {
     if let Some(secret) = &part.secret {
         return Some(Projection::Entries {
@@ -68,10 +71,10 @@ fn projected_part(part: &VolumeProjection, mode: i32) -> Option<Projection> {
         });
     }
     if let Some(facts) = &part.downward_api {
-        return Some(Projection::Facts { items: facts.items.clone().unwrap_or_default(), mode });
+        return Some(Projection::DownwardApi { items: facts.items.clone().unwrap_or_default(), mode });
     }
     let token = part.service_account_token.as_ref()?;
     let seconds = token.expiration_seconds.unwrap_or(TOKEN_SECONDS);
-    let claim = Claim { audience: token.audience.clone(), seconds };
+    let claim = TokenSpec { audience: token.audience.clone(), seconds };
     Some(Projection::Token { claim, path: token.path.clone(), mode })
 }

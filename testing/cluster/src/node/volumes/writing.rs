@@ -1,7 +1,7 @@
 //! Writing a volume so that a reader sees the old files or the new ones, never a mixture.
 //!
-//! As a kubelet does: the files stand in a folder of their own, `..data` is a link to it that is
-//! swapped in one step, and each name of the volume is a link through `..data`.
+//! As in the kubelet, the files are in a versioned directory, `..data` is a symlink to it that is replaced
+//! atomically, and each top-level name is a symlink through `..data`.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +12,7 @@ use std::{
 
 use super::content::Files;
 
-/// Writes the files as the `generation`th state of the volume and removes the state before.
+/// Writes the files as this generation of the volume and removes the previous one.
 pub(crate) fn write(volume: &Path, generation: u64, files: &Files) -> io::Result<()> {
     fs::create_dir_all(volume)?;
     let state = PathBuf::from(format!("..{generation}"));
@@ -39,7 +39,7 @@ pub(crate) fn write(volume: &Path, generation: u64, files: &Files) -> io::Result
     Ok(())
 }
 
-/// Links each first name through `..data`, and removes the links of names that are gone.
+/// Links each top-level name through `..data`, and removes stale links.
 fn link_names(volume: &Path, files: &Files) -> io::Result<()> {
     let names: BTreeSet<&Path> = files
         .keys()
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_state_takes_the_place_of_the_old_one() {
+    fn a_new_generation_replaces_the_previous_one() {
         let folder = tempfile::tempdir().unwrap();
         let volume = folder.path().join("v");
         write(&volume, 1, &files(&[("a", "1"), ("sub/b", "2"), ("sub/c", "3")])).unwrap();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_leads_out_is_refused() {
+    fn a_path_outside_the_volume_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         for path in ["../x", "/etc/x", "a/../../x"] {
             let refused = write(&folder.path().join("v"), 1, &files(&[(path, "")]));

@@ -1,36 +1,37 @@
-//! What the controller has asked of the API server, from its audit log.
+//! Reads the controller's API requests from the audit log.
 
 use std::{
     fs::File,
     io::{Read, Seek, SeekFrom},
 };
 
-use portcullis_cluster_testing::{Cluster, audit::Asked};
+use portcullis_cluster_testing::{Cluster, audit::AuditEvent};
 
-/// Where the audit log was read last.
+/// A position in the audit log.
 #[derive(Default)]
 pub(crate) struct Audit {
     at: u64,
 }
 
 impl Audit {
-    /// What was asked since the last time.
-    pub(crate) fn news(&mut self, cluster: &Cluster) -> Vec<Asked> {
+    /// The requests since the last call.
+    pub(crate) fn new_events(&mut self, cluster: &Cluster) -> Vec<AuditEvent> {
         let Some(log) = cluster.log("audit") else { return Vec::new() };
         let mut file = File::open(log).unwrap();
         file.seek(SeekFrom::Start(self.at)).unwrap();
         let mut text = String::new();
         file.read_to_string(&mut text).unwrap();
-        // The last line may not be whole yet.
+        // The last line may be incomplete.
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         self.at += whole as u64;
-        text[..whole].lines().filter_map(Asked::read).collect()
+        text[..whole].lines().filter_map(AuditEvent::read).collect()
     }
 
-    /// What was written since the last time; the Lease, renewed all the time, apart.
-    pub(crate) fn writes(&mut self, cluster: &Cluster) -> Vec<Asked> {
-        let mut news = self.news(cluster);
-        news.retain(|asked| !matches!(&*asked.verb, "get" | "list" | "watch") && asked.resource != "leases");
-        news
+    /// The writes since the last call, except Lease renewals.
+    pub(crate) fn writes(&mut self, cluster: &Cluster) -> Vec<AuditEvent> {
+        let mut new_events = self.new_events(cluster);
+        new_events
+            .retain(|asked| !matches!(&*asked.verb, "get" | "list" | "watch") && asked.resource != "leases");
+        new_events
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates of listeners, in their Secrets.
+//! Listener certificates in Secrets.
 
 use std::{sync::Arc, time::Duration, time::Instant};
 
@@ -17,14 +17,14 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::controller::{
+    fixture::{Fixture, TIMEOUT},
     site::{SITE, route},
-    stage::{PATIENCE, Stage},
 };
 
-/// How soon a new certificate is shown.
-const SOON: Duration = Duration::from_secs(2);
+/// The deadline for serving a new certificate.
+const DEADLINE: Duration = Duration::from_secs(2);
 
-/// A certificate, its key, and who trusts no other.
+/// A certificate, its key, and a client that trusts only that certificate.
 pub(crate) struct Tls {
     host: String,
     certificate: String,
@@ -34,7 +34,7 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// A new one for a host.
+    /// Generates a self-signed certificate for a host.
     pub(crate) fn of(host: &str) -> Self {
         let certified = CertAndKey::self_signed(&[host]);
         let mut roots = RootCertStore::empty();
@@ -49,7 +49,7 @@ impl Tls {
         }
     }
 
-    /// The same, to a client that has a certificate of its own.
+    /// The same certificate, with a client that presents `identity`.
     pub(crate) fn with_client(&self, identity: &CertAndKey) -> Self {
         let key = identity.private_key();
         let chain = vec![identity.der.clone()];
@@ -63,7 +63,7 @@ impl Tls {
         }
     }
 
-    /// Who trusts this certificate and no other.
+    /// A trust store with only this certificate.
     pub(crate) fn roots(&self) -> &Arc<RootCertStore> {
         &self.roots
     }
@@ -73,21 +73,21 @@ impl Tls {
         &self.certificate
     }
 
-    /// A connection to port 443 of an address, where this certificate is shown.
+    /// Connects to port 443. Succeeds only if the server presents this certificate.
     pub(crate) async fn shown(&self, address: &str) -> Result<TlsStream<TcpStream>, String> {
         let connect = async {
             let stream = TcpStream::connect((address, 443)).await?;
             let name = ServerName::try_from(self.host.clone()).unwrap();
             self.connector.connect(name, stream).await
         };
-        match timeout(PATIENCE, connect).await {
+        match timeout(TIMEOUT, connect).await {
             Ok(connected) => connected.map_err(|error| error.to_string()),
             Err(_) => Err("no handshake in time".to_owned()),
         }
     }
 }
 
-/// A client that trusts these alone.
+/// A client that trusts only these roots.
 fn client(roots: &Arc<RootCertStore>) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
@@ -95,7 +95,7 @@ fn client(roots: &Arc<RootCertStore>) -> ConfigBuilder<ClientConfig, WantsClient
 }
 
 fn connector(mut config: ClientConfig) -> TlsConnector {
-    config.resumption = Resumption::disabled(); // whoever resumes is shown nothing
+    config.resumption = Resumption::disabled(); // a resumed session presents no certificate
     TlsConnector::from(Arc::new(config))
 }
 
@@ -116,24 +116,24 @@ stringData:
     )
 }
 
-/// A Secret that is replaced is shown to new connections at once, and ends no old one.
+/// A replaced Secret is served to new connections immediately, and existing connections stay open.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replaced_secret_is_shown_to_new_connections_and_ends_no_old_one() {
-    let Some(mut stage) = Stage::start("certificates").await else { return };
-    let address = stage.serve_site().await;
+async fn a_replaced_secret_applies_to_new_connections_and_closes_none() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
     let mut last = Tls::of("tls.example");
-    stage.cluster.apply(&secret(SITE, "certificate", &last)).unwrap();
-    stage.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", "tls.example"))).unwrap();
-    stage.accepted(SITE, "tls").await;
+    fixture.cluster.apply(&secret(SITE, "certificate", &last)).unwrap();
+    fixture.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", "tls.example"))).unwrap();
+    fixture.accepted(SITE, "tls").await;
     let mut connections = Vec::new();
     connections.push(wait_for_async("the first is shown", async || last.shown(&address).await.ok()).await);
     for _ in 0..3 {
         let next = Tls::of("tls.example");
-        stage.cluster.apply(&secret(SITE, "certificate", &next)).unwrap();
+        fixture.cluster.apply(&secret(SITE, "certificate", &next)).unwrap();
         let replaced = Instant::now();
         connections.push(wait_for_async("the next is shown", async || next.shown(&address).await.ok()).await);
         eprintln!("shown after {:?}", replaced.elapsed());
-        assert!(replaced.elapsed() <= SOON, "{:?}", replaced.elapsed());
+        assert!(replaced.elapsed() <= DEADLINE, "{:?}", replaced.elapsed());
         assert!(last.shown(&address).await.is_err(), "the last one is shown no more");
         for connection in &mut connections {
             assert_eq!(asked(connection).await, "HTTP/1.1 200 OK");
@@ -142,12 +142,12 @@ async fn a_replaced_secret_is_shown_to_new_connections_and_ends_no_old_one() {
     }
 }
 
-/// The first line of the answer to a request.
+/// Sends a request and returns the status line.
 pub(crate) async fn asked(connection: &mut TlsStream<TcpStream>) -> String {
     connection.write_all(b"HEAD / HTTP/1.1\r\nHost: tls.example\r\n\r\n").await.unwrap();
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
-        head.push(timeout(PATIENCE, connection.read_u8()).await.unwrap().unwrap());
+        head.push(timeout(TIMEOUT, connection.read_u8()).await.unwrap().unwrap());
     }
     String::from_utf8_lossy(&head).lines().next().unwrap().to_owned()
 }

@@ -9,17 +9,17 @@ use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     client::get,
+    fixture::Fixture,
     site::{BYSTANDER, SITE, route, service},
-    stage::Stage,
 };
 
-/// The class that the chart makes.
+/// The chart's GatewayClass.
 const CLASS: &str = portcullis_cluster_testing::controller::ENVOY_CLASS;
 
-/// Where the release lives.
+/// The release's namespace.
 const NAMESPACE: &str = "portcullis";
 
-impl Stage {
+impl Fixture {
     /// The address of a Service's load balancer.
     async fn balanced(&self, name: &str) -> String {
         let services: Api<k8s_openapi::api::core::v1::Service> =
@@ -32,32 +32,31 @@ impl Stage {
     }
 }
 
-/// What a release is made of is taken by an API server, and its controllers work with the rights that it gives: a Gateway has
-/// Envoys that serve.
+/// The API server accepts a release, and its controllers can serve a Gateway with Envoy using the chart's RBAC.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_serves_gateways() {
-    let Some(mut stage) = Stage::prepare("chart", Some(Default::default())).await else { return };
+    let Some(mut fixture) = Fixture::dedicated("chart", Default::default()).await else { return };
     for plural in ["backends", "envoyproxies"] {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
-        stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
+        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    stage.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
-    // Nothing leads to cluster addresses here: Envoys find the controllers by a load balancer.
+    fixture.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    // Cluster IPs are not routed here, so Envoy reaches the controllers through a load balancer.
     let front = "apiVersion: v1
 kind: Service
 metadata: {namespace: portcullis, name: front}
 spec: {type: LoadBalancer, selector: {app.kubernetes.io/name: edge}, ports: [{port: 18000}]}
 ";
-    stage.cluster.apply(front).unwrap();
-    let address = stage.balanced("front").await;
-    // The account and the rights of `deploy/` that the stage has installed are of other names.
+    fixture.cluster.apply(front).unwrap();
+    let address = fixture.balanced("front").await;
+    // The fixture's ServiceAccount and RBAC from `deploy/` have other names.
     let values = format!("fleet: {{xdsAddress: '{address}:18000'}}");
-    stage.cluster.apply(&chart::render("edge", NAMESPACE, &values).unwrap()).unwrap();
-    stage.cluster.wait(&["deployment/edge", "--namespace", NAMESPACE], "condition=Available").unwrap();
+    fixture.cluster.apply(&chart::render("edge", NAMESPACE, &values).unwrap()).unwrap();
+    fixture.cluster.wait(&["deployment/edge", "--namespace", NAMESPACE], "condition=Available").unwrap();
 
-    let host = stage.cluster.network().address();
-    let mut echo = stage.cluster.network().command(&stage.program);
-    stage.cluster.run("echo", echo.args(["echo", &format!("{host}:3000")])).unwrap();
+    let host = fixture.cluster.network().address();
+    let mut echo = fixture.cluster.network().command(&fixture.program);
+    fixture.cluster.run("echo", echo.args(["echo", &format!("{host}:3000")])).unwrap();
     let site = format!(
         "apiVersion: v1
 kind: Namespace
@@ -75,8 +74,8 @@ spec:
         service("echo", host, 3000),
         route("bystander", BYSTANDER)
     );
-    stage.cluster.apply(&site).unwrap();
-    let address = stage.address(SITE, "web").await;
+    fixture.cluster.apply(&site).unwrap();
+    let address = fixture.address(SITE, "web").await;
     wait_for_async("a request is answered", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })

@@ -1,4 +1,4 @@
-//! Changes without end.
+//! Continuous changes.
 
 use std::{
     sync::{
@@ -14,28 +14,28 @@ use serde_json::json;
 
 use crate::controller::{
     client::get,
-    many::Many,
-    stage::{CONTROLLER, Stage},
+    fixture::{CONTROLLER, Fixture},
+    many::BulkRoutes,
 };
 
-/// How soon a route has its status while others change without rest.
-const SOON: Duration = Duration::from_secs(10);
+/// The deadline for a route's status while other routes change continuously.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The pause between two changes.
 const PERIOD: Duration = Duration::from_millis(5);
 
-/// What waits for a quiet moment before it writes would never write: routes have their statuses, and are served, while
-/// routes of another namespace change all the time.
+/// Routes get their status and are served while routes in another namespace change continuously. A controller that
+/// waited for a quiet moment would never write.
 #[tokio::test(flavor = "multi_thread")]
-async fn steady_changes_starve_nobody() {
-    let Some(mut stage) = Stage::start("churn").await else { return };
-    let address = stage.serve_site().await;
-    stage.cluster.apply(ELSEWHERE).unwrap();
+async fn continuous_changes_do_not_starve_other_routes() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    fixture.cluster.apply(ELSEWHERE).unwrap();
     let (ends, changes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let churn = (0..4).map(|number| {
         let name = format!("busy-{number}");
-        stage.cluster.apply(&busy(&name)).unwrap();
-        let routes = stage.objects("v1", "HTTPRoute", "elsewhere");
+        fixture.cluster.apply(&busy(&name)).unwrap();
+        let routes = fixture.objects("v1", "HTTPRoute", "elsewhere");
         let (ends, changes) = (Arc::clone(&ends), Arc::clone(&changes));
         tokio::spawn(async move {
             while !ends.load(Ordering::Relaxed) {
@@ -47,10 +47,10 @@ async fn steady_changes_starve_nobody() {
         })
     });
     let churn: Vec<_> = churn.collect();
-    let many = Many::of(&stage);
+    let many = BulkRoutes::of(&fixture);
     many.create(0..300).await;
     let (created, before) = (Instant::now(), changes.load(Ordering::Relaxed));
-    wait_for_async("all statuses are right", async || many.are_right().await.0.then_some(())).await;
+    wait_for_async("all statuses are right", async || many.all_accepted().await.0.then_some(())).await;
     let settled = created.elapsed();
     wait_for_async("the last is served", async || {
         get(&address, "299.example", "/").await.ok().filter(|(status, _)| *status == 200)
@@ -62,31 +62,31 @@ async fn steady_changes_starve_nobody() {
         task.await.unwrap();
     }
     eprintln!("right after {settled:?}; {before} changes before, {meanwhile} meanwhile");
-    assert!(settled <= SOON, "{settled:?}");
+    assert!(settled <= DEADLINE, "{settled:?}");
     assert!(before > 30, "{before} changes while 300 routes were made are no steady ones");
-    // And what never rested has its own status in the end.
+    // The routes that kept changing also get their status in the end.
     for number in 0..4 {
-        stage.accepted("elsewhere", &format!("busy-{number}")).await;
+        fixture.accepted("elsewhere", &format!("busy-{number}")).await;
     }
-    stage.attached(301).await;
+    fixture.attached(301).await;
 }
 
-/// What is known of routes goes with them, statuses that were to be written about them too.
+/// Deleting a route frees all state about it, including pending status writes.
 #[tokio::test(flavor = "multi_thread")]
-async fn routes_that_come_and_go_leave_no_memory_behind() {
-    let Some(mut stage) = Stage::start("memory").await else { return };
-    stage.serve_site().await;
-    let many = Many::of(&stage);
+async fn creating_and_deleting_routes_leaks_no_memory() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    fixture.serve_site().await;
+    let many = BulkRoutes::of(&fixture);
     let mut after = Vec::new();
     for _ in 0..10 {
         many.create(0..300).await;
-        stage.attached(301).await;
+        fixture.attached(301).await;
         many.delete(0..300).await;
-        stage.attached(1).await;
-        after.push(stage.cluster.resident_memory(CONTROLLER).unwrap());
+        fixture.attached(1).await;
+        after.push(fixture.cluster.resident_memory(CONTROLLER).unwrap());
     }
     eprintln!("{after:?} bytes after each round");
-    // Rounds differ by a megabyte or two, by the blocks in which the allocator takes and gives back.
+    // Rounds differ by a megabyte or two, because the allocator maps and releases memory in blocks.
     let (first, last) = (after[..3].iter().max().unwrap(), after[7..].iter().min().unwrap());
     assert!(*last < first + (4 << 20), "{after:?} bytes after each round");
 }
@@ -103,7 +103,7 @@ spec:
   listeners: [{name: http, protocol: HTTP, port: 80}]
 ";
 
-/// A route that has nothing to do with the site.
+/// A route that is unrelated to the site.
 fn busy(name: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1

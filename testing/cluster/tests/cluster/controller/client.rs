@@ -15,15 +15,15 @@ use tokio::{
     time::timeout,
 };
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The request timeout.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks for `http://HOST/PATH` at port 80 of an address; the status and the body, or why there is none.
+/// Requests `http://HOST/PATH` from port 80 of an address. Returns the status and the body.
 pub(crate) async fn get(address: &str, host: &str, path: &str) -> Result<(u16, String), String> {
     get_with(address, host, path, "").await
 }
 
-/// The same with more lines of headers, each with its end.
+/// Like [`get`], with additional CRLF-terminated header lines.
 pub(crate) async fn get_with(
     address: &str,
     host: &str,
@@ -38,24 +38,24 @@ pub(crate) async fn get_with(
         stream.read_to_end(&mut answer).await?;
         Ok::<_, std::io::Error>(String::from_utf8_lossy(&answer).into_owned())
     };
-    let answer = match timeout(PATIENCE, exchange).await {
+    let answer = match timeout(TIMEOUT, exchange).await {
         Ok(answer) => answer.map_err(|error| error.to_string())?,
-        Err(_) => return Err(format!("no answer within {PATIENCE:?}")),
+        Err(_) => return Err(format!("no answer within {TIMEOUT:?}")),
     };
     let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
     let body = answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
     status.map(|status| (status, body)).ok_or_else(|| format!("no HTTP: {answer:?}"))
 }
 
-/// Somebody who asks for the same all the time, each time on a connection of its own.
-pub(crate) struct Visitor {
+/// A client that repeats one request, each time on a new connection.
+pub(crate) struct TrafficLoop {
     ends: Arc<AtomicBool>,
     right: Arc<AtomicU64>,
     visit: JoinHandle<Vec<String>>,
 }
 
-impl Visitor {
-    /// Begins to ask for `http://HOST/` at an address.
+impl TrafficLoop {
+    /// Starts requesting `http://HOST/` from an address.
     pub(crate) fn start(address: &str, host: &str) -> Self {
         let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (is_over, count) = (Arc::clone(&ends), Arc::clone(&right));
@@ -74,7 +74,7 @@ impl Visitor {
         Self { ends, right, visit }
     }
 
-    /// What was answered wrong so far, and how often it was answered right.
+    /// Stops the client. Returns the failures and the number of successes.
     pub(crate) async fn end(self) -> (Vec<String>, u64) {
         self.ends.store(true, Ordering::Relaxed);
         let wrong = self.visit.await.unwrap();
@@ -82,19 +82,19 @@ impl Visitor {
     }
 }
 
-/// A connection that is kept, to a backend that gives back what it gets.
-pub(crate) struct Kept {
+/// A long-lived connection to an echo backend.
+pub(crate) struct EchoConnection {
     stream: TcpStream,
 }
 
-impl Kept {
+impl EchoConnection {
     /// A connection to a port of an address.
     pub(crate) async fn open(address: &str, port: u16) -> Result<Self, String> {
         let stream = TcpStream::connect((address, port)).await.map_err(|error| error.to_string())?;
         Ok(Self { stream })
     }
 
-    /// A tunnel by way of `http://HOST/` at port 80 of an address.
+    /// Opens a WebSocket tunnel through `http://HOST/` on port 80 of an address.
     pub(crate) async fn upgrade(address: &str, host: &str) -> Result<Self, String> {
         let mut kept = Self::open(address, 80).await?;
         let request =
@@ -102,14 +102,14 @@ impl Kept {
         kept.stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
-            let byte = timeout(PATIENCE, kept.stream.read_u8()).await.map_err(|_| "no answer".to_owned())?;
+            let byte = timeout(TIMEOUT, kept.stream.read_u8()).await.map_err(|_| "no answer".to_owned())?;
             head.push(byte.map_err(|error| error.to_string())?);
         }
         let head = String::from_utf8_lossy(&head).into_owned();
         if head.starts_with("HTTP/1.1 101 ") { Ok(kept) } else { Err(head) }
     }
 
-    /// Sends a word, which must come back.
+    /// Sends a word and expects it back.
     pub(crate) async fn echo(&mut self, word: &str) -> Result<(), String> {
         let exchange = async {
             self.stream.write_all(word.as_bytes()).await?;
@@ -117,16 +117,16 @@ impl Kept {
             self.stream.read_exact(&mut answer).await?;
             Ok::<_, std::io::Error>(String::from_utf8_lossy(&answer).into_owned())
         };
-        match timeout(PATIENCE, exchange).await {
+        match timeout(TIMEOUT, exchange).await {
             Ok(Ok(answer)) if answer == word => Ok(()),
             Ok(Ok(answer)) => Err(format!("{word} came back as {answer}")),
             Ok(Err(error)) => Err(format!("{word}: {error}")),
-            Err(_) => Err(format!("{word} did not come back within {PATIENCE:?}")),
+            Err(_) => Err(format!("{word} did not come back within {TIMEOUT:?}")),
         }
     }
 }
 
-/// Gives back what it gets at a port of an address, after an upgrade if it begins with one; returns the port.
+/// Starts a TCP echo server that also accepts an upgrade request, and returns its port.
 pub(crate) async fn echoes(address: std::net::Ipv4Addr) -> u16 {
     let listener = TcpListener::bind((address, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();

@@ -1,4 +1,4 @@
-//! Fleets whose certificates somebody else issues.
+//! Fleets with externally issued xDS certificates.
 
 use std::{collections::BTreeMap, fs, path::Path, time::SystemTime};
 
@@ -13,9 +13,9 @@ use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     client::get,
-    pods_of_fleets::{gateway, proxy},
+    envoy_pods::{gateway, proxy},
+    fixture::{CONTROLLER, Fixture, is_accepted},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, is_accepted},
 };
 
 /// The Secret of the fleet of the Gateway `web`.
@@ -23,7 +23,7 @@ fn name() -> String {
     format!("web-{CLASS}-xds")
 }
 
-/// Puts files in a folder, each whole at every moment.
+/// Writes each file into a directory atomically.
 fn write(folder: &Path, files: &BTreeMap<&'static str, String>) {
     for (name, text) in files {
         let new = folder.join(format!("{name}.new"));
@@ -32,7 +32,7 @@ fn write(folder: &Path, files: &BTreeMap<&'static str, String>) {
     }
 }
 
-impl Stage {
+impl Fixture {
     /// Gives the fleet of the Gateway `web` a certificate.
     async fn certify(&self, authority: &Authority) {
         let issued = authority.for_fleet(&format!("{SITE}/web"), None, SystemTime::now()).unwrap();
@@ -44,42 +44,42 @@ impl Stage {
     }
 }
 
-/// With `--xds-certificates` the controller shows what is in the files, and that it has changed needs no restart; it
-/// issues nothing, and what proxies show is whoever's who made the Secret of their fleet.
+/// With `--xds-certificates` the controller presents the certificate from the files and reloads it without a
+/// restart. It issues none: the proxies use the Secret that someone else created for their fleet.
 #[tokio::test(flavor = "multi_thread")]
-async fn certificates_may_be_issued_by_somebody_else() {
-    let Some(mut stage) = Stage::of_fleets("files", "native").await else { return };
-    assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
+async fn xds_certificates_can_be_issued_externally() {
+    let Some(mut fixture) = Fixture::start_fleets("native").await else { return };
+    assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
     let (folder, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
     let authority = Authority::new(now).unwrap();
     write(folder.path(), &authority.for_controller(None, now).unwrap().data());
     let mut command =
-        stage.cluster.fleet_controller_command(CONTROLLER, "native", &stage.program, &stage.kubeconfig);
+        fixture.cluster.fleet_controller_command(CONTROLLER, "native", &fixture.program, &fixture.kubeconfig);
     command.arg("--xds-certificates").arg(folder.path());
-    stage.cluster.run(CONTROLLER, &mut command).unwrap();
-    let host = stage.cluster.network().address();
+    fixture.cluster.run(CONTROLLER, &mut command).unwrap();
+    let host = fixture.cluster.network().address();
     let site = [proxy(1), gateway(CLASS, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
-    stage.cluster.apply(&site.join("---\n")).unwrap();
-    stage.certify(&authority).await;
+    fixture.cluster.apply(&site.join("---\n")).unwrap();
+    fixture.certify(&authority).await;
 
-    let address = stage.address(SITE, "web").await;
+    let address = fixture.address(SITE, "web").await;
     let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
     wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
-    let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), SITE);
+    let secrets: Api<Secret> = Api::namespaced(fixture.client.clone(), SITE);
     let all = secrets.list(&ListParams::default()).await.unwrap().items;
     assert_eq!(all.iter().filter_map(|secret| secret.metadata.name.clone()).collect::<Vec<_>>(), [name()]);
 
-    // Another authority, by which pods and controller know each other from now on.
+    // Switch the pods and the controller to another CA.
     let other = Authority::new(now).unwrap();
     write(folder.path(), &other.for_controller(None, now).unwrap().data());
-    stage.certify(&other).await;
-    stage.cluster.apply(&route("late", "late.example")).unwrap();
-    stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
+    fixture.certify(&other).await;
+    fixture.cluster.apply(&route("late", "late.example")).unwrap();
+    fixture.wait_for_status("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     wait_for_async("the late route is served", async || asks("late.example").await).await;
-    let before = stage.log(CONTROLLER).len();
-    stage.kubectl(&["delete", "pods", "--all", "--namespace", SITE]);
-    stage.rolled_out(&format!("web-{CLASS}"), 2).await;
+    let before = fixture.log(CONTROLLER).len();
+    fixture.kubectl(&["delete", "pods", "--all", "--namespace", SITE]);
+    fixture.rolled_out(&format!("web-{CLASS}"), 2).await;
     wait_for_async("new pods serve", async || asks("late.example").await).await;
-    let since = stage.log(CONTROLLER).split_off(before);
+    let since = fixture.log(CONTROLLER).split_off(before);
     assert!(!since.contains("portcullis-xds"), "{since}");
 }

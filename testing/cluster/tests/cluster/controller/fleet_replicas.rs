@@ -1,4 +1,4 @@
-//! Of several controllers every one serves proxies, and one writes.
+//! With several controller replicas, all serve xDS and only the leader writes.
 
 use portcullis_cluster_testing::controller::ENVOY_CLASS;
 use portcullis_testkit::wait_for_async;
@@ -6,15 +6,15 @@ use serde_json::Value;
 
 use crate::controller::{
     client::get,
-    pods_of_fleets::{gateway, proxy},
+    envoy_pods::{gateway, proxy},
+    fixture::{CONTROLLER, Fixture, condition},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, condition},
 };
 
 const LEADER: &str = "leader";
 const REFUSED: &str = "portcullis.dev/Refused";
 
-/// Envoys that take small expressions only.
+/// Makes Envoy reject all but small regular expressions.
 const STRICT: &str = "  bootstrap:
     type: JSONPatch
     jsonPatches: [{op: replace, path: /layered_runtime/layers/0/static_layer/re2.max_program_size.error_level, value: 60}]
@@ -32,19 +32,20 @@ spec:
     )
 }
 
-/// No proxy reaches the controller that leads. The Gateway is served and programmed, and what Envoy refuses stands on the route
-/// in its words until that is mended.
+/// No proxy connects to the leader. The Gateway is still served and programmed, and Envoy's rejection appears in
+/// the route's status until the route is fixed.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_proxies_of_one_controller_refuse_is_written_by_another() {
-    let Some(mut stage) = Stage::of_fleets("replicas", "envoy").await else { return };
-    let host = stage.cluster.network().address();
-    let mut leader = stage.cluster.network().command(&stage.program);
+async fn the_leader_writes_nacks_received_by_another_replica() {
+    let Some(mut fixture) = Fixture::start_fleets("envoy").await else { return };
+    let host = fixture.cluster.network().address();
+    let mut leader = fixture.cluster.network().command(&fixture.program);
     leader.args(["controller", "--data-plane=fleet", "--admin=off", "--xds-listen=127.0.0.1:18001"]);
-    leader.arg(format!("--xds-address={host}:18000")).arg("--kubeconfig").arg(&stage.kubeconfig);
-    stage.cluster.terminate(CONTROLLER);
-    stage.cluster.run(LEADER, leader.env("POD_NAMESPACE", "portcullis")).unwrap();
-    wait_for_async("it leads", async || stage.log(LEADER).contains("became the leader").then_some(())).await;
-    stage.start_controller_of_fleets("envoy");
+    leader.arg(format!("--xds-address={host}:18000")).arg("--kubeconfig").arg(&fixture.kubeconfig);
+    fixture.cluster.terminate(CONTROLLER);
+    fixture.cluster.run(LEADER, leader.env("POD_NAMESPACE", "portcullis")).unwrap();
+    wait_for_async("it leads", async || fixture.log(LEADER).contains("became the leader").then_some(()))
+        .await;
+    fixture.start_controller_in_fleet_mode("envoy");
 
     let site = [
         proxy(1) + STRICT,
@@ -52,15 +53,17 @@ async fn what_the_proxies_of_one_controller_refuse_is_written_by_another() {
         service("echo", host, 3000),
         route("bystander", BYSTANDER),
     ];
-    stage.cluster.apply(&site.join("---\n")).unwrap();
-    let address = stage.address(SITE, "web").await;
+    fixture.cluster.apply(&site.join("---\n")).unwrap();
+    let address = fixture.address(SITE, "web").await;
     let asks = async || get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200);
     wait_for_async("the bystander is served", asks).await;
 
     let refusal = |status: &Value| Some(condition(&status["parents"][0], REFUSED)?["message"].to_string());
-    stage.cluster.apply(&by_expression("/(a|b){80}")).unwrap();
+    fixture.cluster.apply(&by_expression("/(a|b){80}")).unwrap();
     let is_told = |status: &Value| refusal(status).is_some_and(|words| words.contains("RE2 program size"));
-    stage.when("HTTPRoute", SITE, "large", "telling what Envoy says", is_told).await;
-    stage.cluster.apply(&by_expression("/a")).unwrap();
-    stage.when("HTTPRoute", SITE, "large", "refused no more", |status| refusal(status).is_none()).await;
+    fixture.wait_for_status("HTTPRoute", SITE, "large", "telling what Envoy says", is_told).await;
+    fixture.cluster.apply(&by_expression("/a")).unwrap();
+    fixture
+        .wait_for_status("HTTPRoute", SITE, "large", "refused no more", |status| refusal(status).is_none())
+        .await;
 }

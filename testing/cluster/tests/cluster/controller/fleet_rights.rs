@@ -1,4 +1,4 @@
-//! What `deploy/rbac-fleets.yaml` allows is what fleets need, and no more.
+//! `deploy/rbac-fleets.yaml` grants exactly the permissions that fleets need.
 
 use std::{
     collections::BTreeSet,
@@ -18,12 +18,12 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
 use crate::controller::{
-    pods_of_fleets::gateway,
+    envoy_pods::gateway,
+    fixture::{CONTROLLER, Fixture, TIMEOUT},
     site::SITE,
-    stage::{CONTROLLER, PATIENCE, Stage},
 };
 
-/// Proxies with all that they may be made of. `label` is something of each object.
+/// An EnvoyProxy with this workload kind, ServiceAccount and further settings. `label` is set on the workload.
 fn proxy(workload: &str, account: &str, rest: &str, label: &str) -> String {
     format!(
         "apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -42,7 +42,7 @@ spec:
     )
 }
 
-/// An autoscaler and a budget, with something of each.
+/// Settings for an HPA and a PodDisruptionBudget, both with the label.
 fn scaled(label: &str) -> String {
     let patch = format!("patch: {{type: StrategicMerge, value: {{metadata: {{labels: {{x: {label}}}}}}}}}");
     format!(
@@ -52,27 +52,27 @@ fn scaled(label: &str) -> String {
     )
 }
 
-/// Waits until an object is there, and labelled so.
+/// Waits until an object exists with this label.
 async fn labelled<K>(objects: Api<K>, name: &str, label: &str)
 where
     K: Resource + Clone + std::fmt::Debug + DeserializeOwned + Send + 'static,
 {
     let is_so =
         |found: Option<&K>| found.is_some_and(|found| found.labels().get("x").is_some_and(|x| x == label));
-    timeout(PATIENCE, await_condition(objects, name, is_so)).await.unwrap().unwrap();
+    timeout(TIMEOUT, await_condition(objects, name, is_so)).await.unwrap().unwrap();
 }
 
-/// Waits until an object is not there.
+/// Waits until an object is deleted.
 async fn gone<K>(objects: Api<K>, name: &str)
 where
     K: Resource + Clone + std::fmt::Debug + DeserializeOwned + Send + 'static,
 {
     let is_so = |found: Option<&K>| found.is_none();
-    timeout(PATIENCE, await_condition(objects, name, is_so)).await.unwrap().unwrap();
+    timeout(TIMEOUT, await_condition(objects, name, is_so)).await.unwrap().unwrap();
 }
 
-impl Stage {
-    /// Makes a fleet of everything, changes each of its objects, and makes it another one.
+impl Fixture {
+    /// Creates a fleet with every optional object, changes each, and switches the workload kind.
     async fn change_a_fleet(&self, name: &str) {
         let deployments = || Api::<Deployment>::namespaced(self.client.clone(), SITE);
         let daemons = || Api::<DaemonSet>::namespaced(self.client.clone(), SITE);
@@ -85,7 +85,7 @@ impl Stage {
                 .await;
             labelled(Api::<PodDisruptionBudget>::namespaced(self.client.clone(), SITE), name, label).await;
         }
-        // Another account, another workload, and neither an autoscaler nor a budget.
+        // Another ServiceAccount and workload, and no HPA or PodDisruptionBudget.
         for label in ["c", "d"] {
             self.cluster.apply(&proxy("envoyDaemonSet", "second", "", label)).unwrap();
             labelled(daemons(), name, label).await;
@@ -96,7 +96,7 @@ impl Stage {
         gone(daemons(), name).await;
     }
 
-    /// Has another authority made: what was issued is issued anew.
+    /// Deletes the CA, so that a new one is generated and the certificates are reissued.
     async fn lose_the_authority(&self, name: &str) {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), SITE);
         let certified = async || secrets.get_opt(&format!("{name}-xds")).await.unwrap()?.data;
@@ -106,28 +106,29 @@ impl Stage {
     }
 }
 
-/// Fleets that are made, changed, become other ones and go use every right that they have beyond those of the controller.
+/// Creating, changing and deleting fleets uses every additional permission that they are granted.
 #[tokio::test(flavor = "multi_thread")]
-async fn fleets_use_every_right_that_they_have() {
-    let Some(mut stage) = Stage::of_fleets("fleet-rights", "envoy").await else { return };
+async fn fleets_use_every_granted_permission() {
+    let Some(fixture) = Fixture::dedicated("fleet-rights", Default::default()).await else { return };
+    let mut fixture = fixture.with_fleets("envoy");
     let name = format!("web-{ENVOY_CLASS}");
-    // Watches begin with a list where an API server does not stream them. This comes first: one that is killed takes the
-    // last lines of its log along.
-    stage.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
-    assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
-    stage.start_controller_of_fleets("envoy");
-    stage.change_a_fleet(&name).await;
-    stage.lose_the_authority(&name).await;
-    // The Gateway becomes somebody else's, and nothing of its fleet stays.
+    // Without streaming lists, watches begin with a list request. Restart first, because a killed API server loses
+    // the last lines of its audit log.
+    fixture.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
+    assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
+    fixture.start_controller_in_fleet_mode("envoy");
+    fixture.change_a_fleet(&name).await;
+    fixture.lose_the_authority(&name).await;
+    // The Gateway moves to another class, and its whole fleet is deleted.
     let other = r#"{"spec": {"gatewayClassName": "of-nobody"}}"#;
     let site = format!("--namespace={SITE}");
-    stage.kubectl(&["patch", "gateway/web", &site, "--type=merge", "--patch", other]);
-    gone(stage.deployments(), &name).await;
+    fixture.kubectl(&["patch", "gateway/web", &site, "--type=merge", "--patch", other]);
+    gone(fixture.deployments(), &name).await;
 
-    let (log, start) = (stage.cluster.log("audit").unwrap(), Instant::now());
+    let (log, start) = (fixture.cluster.log("audit").unwrap(), Instant::now());
     let unused = || rights::unused(rights::FLEETS, &log).unwrap();
-    while !unused().is_empty() && start.elapsed() < PATIENCE {
-        sleep(Duration::from_millis(100)).await; // the API server tells of its log to nobody
+    while !unused().is_empty() && start.elapsed() < TIMEOUT {
+        sleep(Duration::from_millis(100)).await; // the audit log has no change notification
     }
     assert_eq!(unused(), BTreeSet::new());
 }

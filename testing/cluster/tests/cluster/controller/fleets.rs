@@ -1,5 +1,5 @@
-//! Envoys that take what they serve from the controller. They run on the host, without pods: this test does what a kubelet
-//! would.
+//! Envoys that get their configuration from the controller. They run without pods: the test does the kubelet's
+//! work.
 
 use std::{
     fs,
@@ -20,39 +20,39 @@ use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
 use crate::controller::{
-    client::{Visitor, get},
+    client::{TrafficLoop, get},
+    fixture::{CONTROLLER, Fixture, condition, condition_status, status},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, Stage, condition, status, verdict},
 };
 
-/// Where the controller gives Envoys what they serve.
+/// The controller's xDS port.
 const PORT: u16 = 18_000;
-/// How long a new authority is trusted before it signs.
+/// How long a new CA is trusted before it signs.
 const OVERLAP: &str = "40s";
-/// The Envoy of the Gateway `web`, as a program of the cluster.
+/// The process name of the Envoy for the Gateway `web`.
 const ENVOY: &str = "envoy";
-/// One that has the certificate of `web`, and asks for what is the Gateway `other`'s.
+/// An Envoy that has the certificate of `web` and requests the configuration of the Gateway `other`.
 const STRANGER: &str = "stranger";
 
-/// The folder that a kubelet would mount a Secret at.
+/// The directory at which a kubelet would mount a Secret.
 struct Mounted(PathBuf);
 
 impl Mounted {
-    /// Replaces all files at once, as a kubelet does: by a link to a folder with the new ones.
+    /// Replaces all files atomically by swapping a symlink, as the kubelet does.
     fn write(&self, secret: &Secret) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_nanos();
         let (version, link, data) = (format!("..{now}"), self.0.join("..data_tmp"), self.0.join("..data"));
         fs::create_dir_all(self.0.join(&version)).unwrap();
         for (name, bytes) in secret.data.as_ref().unwrap() {
             fs::write(self.0.join(&version).join(name), &bytes.0).unwrap();
-            let _ = symlink(Path::new("..data").join(name), self.0.join(name)); // there since the first time
+            let _ = symlink(Path::new("..data").join(name), self.0.join(name)); // it exists after the first write
         }
         symlink(&version, &link).unwrap();
         fs::rename(&link, &data).unwrap();
     }
 }
 
-impl Stage {
+impl Fixture {
     /// Starts a controller whose fleets are Envoys.
     fn start_fleet_controller(&mut self) {
         let address = self.cluster.network().address();
@@ -64,7 +64,7 @@ impl Stage {
         self.cluster.run(CONTROLLER, &mut command).unwrap();
     }
 
-    /// Starts an Envoy with the bootstrap of a fleet's pods, whose files are in `folder` here. It says that it is of `fleet`.
+    /// Starts an Envoy with a fleet's bootstrap, whose files are put in `folder`. It claims to belong to `fleet`.
     async fn start_envoy(&mut self, name: &str, fleet: &str, folder: &Path, concurrency: &str) {
         let program = portcullis_envoy::program().unwrap();
         let files: Api<ConfigMap> = Api::namespaced(self.client.clone(), SITE);
@@ -91,8 +91,8 @@ impl Stage {
     }
 }
 
-/// Gateways `web` and `other` on the same port, whose Services are of the cluster alone.
-fn site(stage: &Stage) -> String {
+/// Gateways `web` and `other` on the same port, with ClusterIP Services.
+fn site(fixture: &Fixture) -> String {
     let gateway = |name: &str| {
         format!(
             "apiVersion: gateway.networking.k8s.io/v1
@@ -129,106 +129,108 @@ spec:
 {}",
         gateway("web"),
         gateway("other"),
-        service("echo", stage.cluster.network().address(), 3000),
+        service("echo", fixture.cluster.network().address(), 3000),
         route("bystander", BYSTANDER)
     )
 }
 
-/// An authority that is about to end, which the controller has to replace while all goes on.
-async fn old_authority(stage: &Stage) {
+/// Installs a CA that is about to expire, which the controller must rotate without disruption.
+async fn old_authority(fixture: &Fixture) {
     let old = Authority::new(SystemTime::now() - Duration::from_secs(300 * 24 * 3600)).unwrap();
     let secret = Secret {
         metadata: kube::api::ObjectMeta { name: Some("portcullis-xds".to_owned()), ..Default::default() },
         string_data: Some(old.data().into_iter().map(|(name, text)| (name.to_owned(), text)).collect()),
         ..Secret::default()
     };
-    let secrets: Api<Secret> = Api::namespaced(stage.client.clone(), "portcullis");
+    let secrets: Api<Secret> = Api::namespaced(fixture.client.clone(), "portcullis");
     secrets.create(&Default::default(), &secret).await.unwrap();
 }
 
-/// A cluster with a controller of fleets, and a site to serve.
-async fn prepared() -> Option<Stage> {
-    let mut stage = Stage::prepare("fleets", Some(Default::default())).await?;
+/// A cluster with a controller in fleet mode and a site to serve.
+async fn prepared() -> Option<Fixture> {
+    let mut fixture = Fixture::shared().await?;
     for plural in ["backends", "envoyproxies"] {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
-        stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
+        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
     let rights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/rbac-fleets.yaml");
-    stage.cluster.apply(&fs::read_to_string(rights).unwrap()).unwrap();
-    old_authority(&stage).await;
-    let address = stage.cluster.network().address();
-    let mut echo = stage.cluster.network().command(&stage.program);
-    stage.cluster.run("echo", echo.args(["echo", &format!("{address}:3000")])).unwrap();
-    stage.start_fleet_controller();
-    stage.cluster.apply(&site(&stage)).unwrap();
-    Some(stage)
+    fixture.cluster.apply(&fs::read_to_string(rights).unwrap()).unwrap();
+    old_authority(&fixture).await;
+    let address = fixture.cluster.network().address();
+    let mut echo = fixture.cluster.network().command(&fixture.program);
+    fixture.cluster.run("echo", echo.args(["echo", &format!("{address}:3000")])).unwrap();
+    fixture.start_fleet_controller();
+    fixture.cluster.apply(&site(&fixture)).unwrap();
+    Some(fixture)
 }
 
 fn since(object: &kube::api::DynamicObject) -> Value {
     condition(status(object), "Programmed").unwrap()["lastTransitionTime"].clone()
 }
 
-/// A Gateway of the Envoy class is programmed when its Envoy serves it, and not before; its certificate opens nothing of
-/// another Gateway; and no client notices that the authority is replaced, or the controller.
+/// An Envoy Gateway is programmed only once its Envoy serves it. Its certificate gives no access to another
+/// Gateway's configuration. CA rotation and a controller restart cause no failed request.
 #[tokio::test(flavor = "multi_thread")]
-async fn envoys_serve_what_is_theirs_whatever_becomes_of_authority_and_controller() {
-    let Some(mut stage) = prepared().await else { return };
-    let address = stage.cluster.network().address();
-    // Nobody serves yet, and the Gateway says what it waits for.
+async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
+    let Some(mut fixture) = prepared().await else { return };
+    let address = fixture.cluster.network().address();
+    // No proxy is connected yet, and the Gateway's status says so.
     let waits = |status: &Value| {
         condition(status, "Programmed")
             .is_some_and(|found| found["status"] == "False" && found["reason"] == "Pending")
     };
-    let gateway = stage.when("Gateway", SITE, "web", "waiting for its Envoys", waits).await;
+    let gateway = fixture.wait_for_status("Gateway", SITE, "web", "waiting for its Envoys", waits).await;
     eprintln!("{}", condition(status(&gateway), "Programmed").unwrap()["message"]);
 
     let folder = tempfile::tempdir().unwrap();
     let mounted = Mounted(folder.path().join("certificates"));
-    let first = stage.secret(SITE, "web-envoys-xds").await;
+    let first = fixture.secret(SITE, "web-envoys-xds").await;
     mounted.write(&first);
-    stage.start_envoy(ENVOY, &format!("{SITE}/web"), folder.path(), "1").await;
-    let reached = stage.address(SITE, "web").await;
+    fixture.start_envoy(ENVOY, &format!("{SITE}/web"), folder.path(), "1").await;
+    let reached = fixture.address(SITE, "web").await;
     assert!(reached.starts_with("10.96."), "{reached} is the Service's address");
-    let is_accepted = |status: &Value| verdict(&status["parents"][0], "Accepted") == Some("True");
-    stage.when("HTTPRoute", SITE, "bystander", "accepted", is_accepted).await;
+    let is_accepted = |status: &Value| condition_status(&status["parents"][0], "Accepted") == Some("True");
+    fixture.wait_for_status("HTTPRoute", SITE, "bystander", "accepted", is_accepted).await;
     let address = address.to_string();
     let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
     wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
-    let programmed = since(&stage.objects("v1", "Gateway", SITE).get("web").await.unwrap());
+    let programmed = since(&fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap());
 
-    // Its certificate opens nothing of another Gateway.
+    // Its certificate gives no access to another Gateway's configuration.
     let other = tempfile::tempdir().unwrap();
     symlink(&mounted.0, other.path().join("certificates")).unwrap();
-    stage.start_envoy(STRANGER, &format!("{SITE}/other"), other.path(), "1").await;
+    fixture.start_envoy(STRANGER, &format!("{SITE}/other"), other.path(), "1").await;
     let refused = "does not speak for its node";
-    wait_for_async("the stranger is refused", async || stage.log(CONTROLLER).contains(refused).then_some(()))
-        .await;
-    let other = stage.objects("v1", "Gateway", SITE).get("other").await.unwrap();
-    assert_eq!(verdict(status(&other), "Programmed"), Some("False"));
-    assert!(stage.cluster.terminate(STRANGER));
+    wait_for_async("the stranger is refused", async || {
+        fixture.log(CONTROLLER).contains(refused).then_some(())
+    })
+    .await;
+    let other = fixture.objects("v1", "Gateway", SITE).get("other").await.unwrap();
+    assert_eq!(condition_status(status(&other), "Programmed"), Some("False"));
+    assert!(fixture.cluster.terminate(STRANGER));
 
-    // The authority is replaced; all get to know of it in time.
-    let visitor = Visitor::start(&address, BYSTANDER);
+    // The CA is rotated, and every party trusts the new one in time.
+    let traffic = TrafficLoop::start(&address, BYSTANDER);
     let signs = async || {
-        let secret = stage.secret(SITE, "web-envoys-xds").await;
+        let secret = fixture.secret(SITE, "web-envoys-xds").await;
         let chain = |secret: &Secret| secret.data.as_ref().unwrap()["tls.crt"].clone();
         if chain(&secret) == chain(&first) {
-            mounted.write(&secret); // whom to trust changes before
+            mounted.write(&secret); // the trust bundle changes first
             return None;
         }
         mounted.write(&secret);
         Some(())
     };
     wait_for_async("another authority signs", signs).await;
-    // Only who starts anew has to show the new certificate.
-    stage.cluster.kill(CONTROLLER);
-    stage.start_fleet_controller();
-    stage.cluster.apply(&route("late", "late.example")).unwrap();
+    // Only a new connection has to present the new certificate.
+    fixture.cluster.kill(CONTROLLER);
+    fixture.start_fleet_controller();
+    fixture.cluster.apply(&route("late", "late.example")).unwrap();
     wait_for_async("the late route is served", async || asks("late.example").await).await;
-    stage.when("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
-    let gateway = stage.objects("v1", "Gateway", SITE).get("web").await.unwrap();
+    fixture.wait_for_status("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
+    let gateway = fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap();
     assert_eq!(since(&gateway), programmed, "the Gateway was said not to be served meanwhile");
-    let (wrong, right) = visitor.end().await;
+    let (wrong, right) = traffic.end().await;
     eprintln!("{right} requests");
     assert_eq!(wrong, Vec::<String>::new());
     assert!(right > 100);

@@ -1,4 +1,5 @@
-//! Fleets whose Gateways, routes, endpoints and certificates change all the time. `cargo xtask bench fleet` does more of it.
+//! Fleets under continuous changes to Gateways, routes, endpoints and certificates. `cargo xtask bench fleet` is
+//! the larger version.
 
 use std::time::Duration;
 
@@ -11,24 +12,25 @@ use portcullis_cluster_testing::{
     is_possible,
 };
 
-use crate::controller::stage::turn;
+use crate::shared::exclusive;
 
-/// Changes of every sort under load, of which the larger measurement makes five hundred.
+/// The number of changes under load. The benchmark makes 500.
 const CHANGES: usize = 80;
-/// Other routes, of which it has a thousand.
+/// The number of other routes. The benchmark has 1,000.
 const ROUTES: usize = 200;
-/// How soon traffic follows a change, on average, though others use the machine; the larger measurement allows 50 ms.
+/// The limit on the mean propagation time, allowing for a busy machine. The benchmark allows 50 ms.
 const MEAN: Duration = Duration::from_millis(500);
 
-/// No client notices changes, the controller's death, or a certificate that Envoy refuses; and every proxy has the newest.
+/// Changes, a controller crash and a certificate that Envoy rejects cause no failed request, and every proxy ends
+/// up current.
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_of_envoys_notice_nothing_of_changes() {
+async fn envoy_fleets_fail_no_request_during_changes() {
     nothing_is_noticed(Engine::Envoy).await;
 }
 
-/// The same of our own proxies, which serve what Envoy refuses.
+/// The same for native proxies, which accept the certificate that Envoy rejects.
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_of_our_own_proxies_notice_nothing_of_changes() {
+async fn native_fleets_fail_no_request_during_changes() {
     nothing_is_noticed(Engine::NativeFleet).await;
 }
 
@@ -36,7 +38,7 @@ async fn nothing_is_noticed(engine: Engine) {
     if !is_possible() {
         return;
     }
-    let _turn = turn().await;
+    let _exclusive = exclusive().await;
     let name = format!("load-{}", std::process::id());
     let mut stage = Stage::set(&name, None, engine, ROUTES).await.unwrap();
     let figures = load::measure(&mut stage, CHANGES).await.unwrap();

@@ -5,39 +5,39 @@ use std::time::{Duration, Instant};
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
-    client::{Visitor, get},
-    many::Many,
+    client::{TrafficLoop, get},
+    fixture::Fixture,
+    many::BulkRoutes,
     site::BYSTANDER,
-    stage::Stage,
 };
 
-/// How soon after the last change all statuses are right.
+/// The deadline for all statuses after the last change.
 const SETTLED: Duration = Duration::from_secs(20);
 
-/// After 2,000 creates, updates and deletes every status is right, what is left is served and nothing else, and a
-/// route that has nothing to do with it never noticed.
+/// After 2,000 creates, updates and deletes, every status is correct and exactly the remaining routes are served.
+/// An unrelated route has no failed request.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_flood_of_routes_settles_and_harms_nobody() {
-    let Some(mut stage) = Stage::start("flood").await else { return };
-    let address = stage.serve_site().await;
-    let visitor = Visitor::start(&address, BYSTANDER);
-    let many = Many::of(&stage);
+async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    let traffic = TrafficLoop::start(&address, BYSTANDER);
+    let many = BulkRoutes::of(&fixture);
     let begun = Instant::now();
     many.create(0..1000).await;
-    // Each third stays as it is, is changed, is deleted; those deleted were changed before.
+    // A third each is kept, changed and deleted. Some are changed before they are deleted.
     many.change((0..1000).filter(|number| number % 3 > 0).take(600)).await;
     many.delete((0..1000).filter(|number| number % 3 == 2).chain((0..201).step_by(3)).take(400)).await;
     let flood = begun.elapsed();
     let changed = Instant::now();
     let left = wait_for_async("all statuses are right", async || {
-        let (are_right, count) = many.are_right().await;
-        are_right.then_some(count)
+        let (all_accepted, count) = many.all_accepted().await;
+        all_accepted.then_some(count)
     })
     .await;
     let settled = changed.elapsed();
-    stage.attached(left).await;
+    fixture.attached(left).await;
     eprintln!("flood in {flood:?}, statuses right {settled:?} later, attached {:?} later", changed.elapsed());
-    let (wrong, right) = visitor.end().await;
+    let (wrong, right) = traffic.end().await;
     eprintln!("{right} right answers meanwhile");
     assert_eq!((wrong, right > 20), (Vec::new(), true));
     assert_eq!(left, 601);

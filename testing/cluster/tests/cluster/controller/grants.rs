@@ -1,4 +1,4 @@
-//! What a ReferenceGrant permits, and no longer.
+//! Creating and deleting ReferenceGrants.
 
 use portcullis_testkit::wait_for_async;
 use serde_json::Value;
@@ -6,51 +6,52 @@ use serde_json::Value;
 use crate::controller::{
     certificates::{Tls, secret},
     client::get,
+    fixture::{Fixture, condition_status, our_parent},
     site::{BYSTANDER, SITE},
-    stage::{Stage, our_parent, verdict},
 };
 
-/// While grants come and go, what they permit is served and not served, with statuses that say so; what needs none never
-/// notices.
+/// Traffic and statuses follow the grants as they are created and deleted. A route that needs no grant is
+/// unaffected.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_grant_that_is_deleted_ends_what_it_permitted() {
-    let Some(mut stage) = Stage::start("grants").await else { return };
-    let address = stage.serve_site().await;
+async fn deleting_a_reference_grant_revokes_access() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
     let tls = Tls::of("far.example");
-    let host = stage.cluster.network().address();
+    let host = fixture.cluster.network().address();
     let far =
         crate::controller::site::service("far", host, 3000).replace("namespace: site", "namespace: far");
-    stage.cluster.apply(&format!("{FAR}---\n{far}---\n{}", secret("far", "certificate", &tls))).unwrap();
-    let visitor = crate::controller::client::Visitor::start(&address, BYSTANDER);
+    fixture.cluster.apply(&format!("{FAR}---\n{far}---\n{}", secret("far", "certificate", &tls))).unwrap();
+    let traffic = crate::controller::client::TrafficLoop::start(&address, BYSTANDER);
     for _ in 0..2 {
-        stage.cluster.apply(GRANTS).unwrap();
-        resolves(&stage, "True").await;
+        fixture.cluster.apply(GRANTS).unwrap();
+        resolves(&fixture, "True").await;
         wait_for_async("the far backend is served", async || {
             get(&address, "far.example", "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;
         wait_for_async("the far certificate is shown", async || tls.shown(&address).await.ok()).await;
 
-        stage.kubectl(&["delete", "referencegrant", "--all", "--namespace=far"]);
-        resolves(&stage, "False").await;
+        fixture.kubectl(&["delete", "referencegrant", "--all", "--namespace=far"]);
+        resolves(&fixture, "False").await;
         let (status, _) = get(&address, "far.example", "/").await.unwrap();
         assert_eq!(status, 500, "what the status says is in effect");
         wait_for_async("the far certificate is shown no more", async || tls.shown(&address).await.err())
             .await;
     }
-    let (wrong, right) = visitor.end().await;
+    let (wrong, right) = traffic.end().await;
     assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");
 }
 
-/// Waits until the references of route and listener resolve, or do not.
-async fn resolves(stage: &Stage, expected: &str) {
+/// Waits until the route and the listener have this ResolvedRefs status.
+async fn resolves(fixture: &Fixture, expected: &str) {
     let what = format!("ResolvedRefs={expected}");
     let of_route = |status: &Value| {
-        our_parent(status).and_then(|parent| verdict(parent, "ResolvedRefs")) == Some(expected)
+        our_parent(status).and_then(|parent| condition_status(parent, "ResolvedRefs")) == Some(expected)
     };
-    stage.when("HTTPRoute", SITE, "far", &what, of_route).await;
-    let of_listener = |status: &Value| verdict(&status["listeners"][1], "ResolvedRefs") == Some(expected);
-    stage.when("Gateway", SITE, "web", &what, of_listener).await;
+    fixture.wait_for_status("HTTPRoute", SITE, "far", &what, of_route).await;
+    let of_listener =
+        |status: &Value| condition_status(&status["listeners"][1], "ResolvedRefs") == Some(expected);
+    fixture.wait_for_status("Gateway", SITE, "web", &what, of_listener).await;
 }
 
 const FAR: &str = "apiVersion: v1

@@ -23,31 +23,31 @@ use tokio::{task::JoinHandle, time::timeout};
 
 use crate::controller::{
     certificates::{Tls, secret},
+    fixture::{Fixture, TIMEOUT, condition_status, status},
     site::{SITE, route},
-    stage::{PATIENCE, Stage, status, verdict},
 };
 
 const HOST: &str = "tls.example";
 
-/// A connection, and the certificate that was shown on it.
+/// An HTTP/3 connection.
 struct Connection {
     _endpoint: Endpoint,
     requests: SendRequest<OpenStreams, Bytes>,
 }
 
 impl Connection {
-    /// To port 443 of an address; the certificates of these are trusted.
+    /// Connects to port 443 of an address, trusting these roots.
     async fn open(address: &str, roots: &Arc<RootCertStore>) -> Result<Connection, String> {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut config = config.unwrap().with_root_certificates(Arc::clone(roots)).with_no_client_auth();
         config.alpn_protocols = vec![b"h3".to_vec()];
-        config.resumption = Resumption::disabled(); // whoever resumes is shown nothing
+        config.resumption = Resumption::disabled(); // a resumed session presents no certificate
         let config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(config).unwrap()));
         let endpoint = Endpoint::client((Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
         let to = SocketAddr::new(address.parse().unwrap(), 443);
         let connecting = endpoint.connect_with(config, to, HOST).unwrap();
-        let Ok(connected) = timeout(PATIENCE, connecting).await else {
+        let Ok(connected) = timeout(TIMEOUT, connecting).await else {
             return Err("no handshake".to_owned());
         };
         let quic = h3_quinn::Connection::new(connected.map_err(|error| error.to_string())?);
@@ -57,7 +57,7 @@ impl Connection {
         Ok(Connection { _endpoint: endpoint, requests })
     }
 
-    /// The status and body of an answer; none if the connection takes no more requests.
+    /// The status and body of a response; `None` if the connection accepts no more requests.
     async fn get(&mut self) -> Option<Result<(u16, Vec<u8>), String>> {
         let request = http::Request::get(format!("https://{HOST}/")).body(()).unwrap();
         let mut stream = self.requests.send_request(request).await.ok()?;
@@ -70,21 +70,21 @@ impl Connection {
             }
             Ok((status, body))
         };
-        let answered = timeout(PATIENCE, answered).await;
+        let answered = timeout(TIMEOUT, answered).await;
         let failed = |error: h3::error::StreamError| error.to_string();
-        Some(answered.unwrap_or_else(|_| panic!("no answer within {PATIENCE:?}")).map_err(failed))
+        Some(answered.unwrap_or_else(|_| panic!("no answer within {TIMEOUT:?}")).map_err(failed))
     }
 }
 
-/// Somebody who asks all the time, over a connection that is followed by another when it takes no more.
-struct Visitor {
+/// A client that sends requests continuously and reconnects when its connection accepts no more.
+struct TrafficLoop {
     ends: Arc<AtomicBool>,
     right: Arc<AtomicU64>,
     visit: JoinHandle<(Vec<String>, usize)>,
 }
 
-impl Visitor {
-    fn start(address: &str, roots: Arc<RootCertStore>) -> Visitor {
+impl TrafficLoop {
+    fn start(address: &str, roots: Arc<RootCertStore>) -> TrafficLoop {
         let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let (is_over, count, address) = (Arc::clone(&ends), Arc::clone(&right), address.to_owned());
         let visit = tokio::spawn(async move {
@@ -109,17 +109,17 @@ impl Visitor {
             }
             (wrong, connections)
         });
-        Visitor { ends, right, visit }
+        TrafficLoop { ends, right, visit }
     }
 
-    /// Waits until so many more requests were served.
+    /// Waits until `more` further requests have succeeded.
     async fn served(&self, more: u64) {
         let before = self.right.load(Ordering::Relaxed);
         let served = async || (self.right.load(Ordering::Relaxed) >= before + more).then_some(());
         wait_for_async("requests are served", served).await;
     }
 
-    /// What went wrong, and over how many connections.
+    /// Stops the client. Returns the failures and the number of connections used.
     async fn end(self) -> (Vec<String>, usize) {
         self.ends.store(true, Ordering::Relaxed);
         self.visit.await.unwrap()
@@ -127,19 +127,20 @@ impl Visitor {
 }
 
 /// Serves [`HOST`] with a certificate from the site; returns the Gateway's address.
-async fn serve(stage: &mut Stage, tls: &Tls) -> String {
-    let address = stage.serve_site().await;
-    stage.cluster.apply(&secret(SITE, "certificate", tls)).unwrap();
-    stage.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", HOST))).unwrap();
-    stage.accepted(SITE, "tls").await;
+async fn serve(fixture: &mut Fixture, tls: &Tls) -> String {
+    let address = fixture.serve_site().await;
+    fixture.cluster.apply(&secret(SITE, "certificate", tls)).unwrap();
+    fixture.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", HOST))).unwrap();
+    fixture.accepted(SITE, "tls").await;
     wait_for_async("HTTP/3 is served", async || Connection::open(&address, tls.roots()).await.ok()).await;
     address
 }
 
-/// The entry of the listener in the status of its Gateway, once it has a route.
-async fn listener(stage: &Stage) -> Value {
+/// The listener's entry in the Gateway's status, once it has a route.
+async fn listener(fixture: &Fixture) -> Value {
     let has_route = |status: &Value| listener_of(status)["attachedRoutes"] == 1;
-    let gateway = stage.when("Gateway", SITE, "web", "the parent of a route over HTTP/3", has_route).await;
+    let gateway =
+        fixture.wait_for_status("Gateway", SITE, "web", "the parent of a route over HTTP/3", has_route).await;
     listener_of(status(&gateway)).clone()
 }
 
@@ -149,15 +150,15 @@ fn listener_of(status: &Value) -> &Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listener_of_http3_is_what_its_status_says() {
-    let Some(mut stage) = Stage::start("http3").await else { return };
+async fn an_http3_listener_serves_and_reports_its_status() {
+    let Some(mut fixture) = Fixture::start().await else { return };
     let tls = Tls::of(HOST);
-    let address = serve(&mut stage, &tls).await;
-    let said = listener(&stage).await;
+    let address = serve(&mut fixture, &tls).await;
+    let said = listener(&fixture).await;
     for condition in ["Accepted", "Programmed", "ResolvedRefs"] {
-        assert_eq!(verdict(&said, condition), Some("True"), "{condition}: {said:#}");
+        assert_eq!(condition_status(&said, condition), Some("True"), "{condition}: {said:#}");
     }
-    assert_ne!(verdict(&said, "Conflicted"), Some("True"), "{said:#}");
+    assert_ne!(condition_status(&said, "Conflicted"), Some("True"), "{said:#}");
     let group = "gateway.networking.k8s.io";
     let kinds = json!([{"group": group, "kind": "HTTPRoute"}, {"group": group, "kind": "GRPCRoute"}]);
     assert_eq!(said["supportedKinds"], kinds);
@@ -187,28 +188,28 @@ async fn a_listener_of_http3_is_what_its_status_says() {
     }
 }
 
-/// Whoever is connected is told to connect anew and loses nothing; whoever connects is shown the new certificate.
+/// Connected clients get a GOAWAY and lose no request. New connections get the new certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_secret_fails_no_request() {
-    let Some(mut stage) = Stage::start("http3-certificates").await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let certificates: Vec<Tls> = (0..4).map(|_| Tls::of(HOST)).collect();
-    let address = serve(&mut stage, &certificates[0]).await;
+    let address = serve(&mut fixture, &certificates[0]).await;
     let mut all = RootCertStore::empty();
     all.roots.extend(certificates.iter().flat_map(|tls| tls.roots().roots.clone()));
-    let visitor = Visitor::start(&address, Arc::new(all));
-    visitor.served(50).await;
+    let traffic = TrafficLoop::start(&address, Arc::new(all));
+    traffic.served(50).await;
     for pair in certificates.windows(2) {
         let [last, next] = pair else { continue };
-        stage.cluster.apply(&secret(SITE, "certificate", next)).unwrap();
+        fixture.cluster.apply(&secret(SITE, "certificate", next)).unwrap();
         wait_for_async("the next is shown", async || Connection::open(&address, next.roots()).await.ok())
             .await;
         assert!(Connection::open(&address, last.roots()).await.is_err(), "the last one is shown no more");
-        visitor.served(100).await;
+        traffic.served(100).await;
     }
-    let (wrong, connections) = visitor.end().await;
+    let (wrong, connections) = traffic.end().await;
     assert_eq!(wrong, Vec::<String>::new());
     assert_eq!(connections, certificates.len(), "one for each certificate");
-    assert_eq!(listener(&stage).await["attachedRoutes"], 1);
+    assert_eq!(listener(&fixture).await["attachedRoutes"], 1);
 }
 
 const GATEWAY: &str = "apiVersion: gateway.networking.k8s.io/v1

@@ -1,4 +1,4 @@
-//! Filters of listeners (GEP-5224), which the official suite does not try.
+//! Listener filters (GEP-5224), which the official suite does not test.
 
 use kube::api::{Patch, PatchParams};
 use portcullis_testkit::wait_for_async;
@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 
 use crate::controller::{
     client::get_with,
-    stage::{Stage, condition, status, verdict},
+    fixture::{Fixture, condition, condition_status, status},
 };
 
-/// A Gateway that asks `auth` about every request, and a route by what that says of the tenant.
+/// A Gateway that checks every request with the service `auth`, and a route that matches the tenant header which it
+/// returns.
 const GUARDED: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -41,7 +42,7 @@ spec:
     backendRefs: [{name: plain, port: 80}]
 ";
 
-/// Filters where there are no requests: the API server takes them on an entry of a ListenerSet.
+/// HTTP filters on a TCP listener, which the API server accepts in a ListenerSet.
 const MISPLACED: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: ListenerSet
@@ -93,8 +94,8 @@ fn of_listener<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
     condition(&status["listeners"][0], name)
 }
 
-impl Stage {
-    /// Waits until an answer has this status and says this.
+impl Fixture {
+    /// Waits until a response has this status and contains this text.
     async fn answers(&self, address: &str, path: &str, headers: &str, expected: (u16, &str)) {
         wait_for_async(&format!("{path} with {headers:?} is answered with {expected:?}"), async || {
             let answer = get_with(address, "guarded.example", path, headers).await.ok();
@@ -103,7 +104,7 @@ impl Stage {
         .await;
     }
 
-    /// Has the filter of the Gateway ask another service.
+    /// Points the Gateway's filter to another service.
     async fn ask_instead(&self, backend: Value) {
         let at = "/spec/listeners/0/filters/requests/0/externalAuth/backendRef";
         let change = json!([{"op": "replace", "path": at, "value": backend}]);
@@ -112,53 +113,53 @@ impl Stage {
         gateways.patch("guarded", &PatchParams::default(), &change).await.unwrap();
     }
 
-    /// Waits until the listener's references do not resolve for this reason, and the filter is named.
+    /// Waits until the listener has ResolvedRefs=False with this reason and a message that names the filter.
     async fn unresolved(&self, reason: &str) {
         let is_so = |status: &Value| {
             let resolved = of_listener(status, "ResolvedRefs");
             let names_it = |one: &Value| one["message"].as_str().unwrap().contains("filters.requests[0]");
             resolved.is_some_and(|one| one["status"] == "False" && one["reason"] == reason && names_it(one))
         };
-        let gateway = self.when("Gateway", "default", "guarded", reason, is_so).await;
-        assert_eq!(verdict(&status(&gateway)["listeners"][0], "Accepted"), Some("True"));
+        let gateway = self.wait_for_status("Gateway", "default", "guarded", reason, is_so).await;
+        assert_eq!(condition_status(&status(&gateway)["listeners"][0], "Accepted"), Some("True"));
     }
 }
 
-/// Requests are asked about before a rule is looked for, whether or not one takes them; rules see what the service says; while
-/// the service cannot be asked nothing passes, and the listener says why.
+/// Requests are authorized before route matching, even if no rule matches. Rules see the headers that the service
+/// sets. While the service reference is unresolved, all requests are denied and the listener reports why.
 #[tokio::test(flavor = "multi_thread")]
-async fn services_are_asked_before_a_rule_is_looked_for() {
-    let Some(stage) = Stage::start("listener-filters").await else { return };
-    stage.cluster.apply("apiVersion: v1\nkind: Namespace\nmetadata: {name: elsewhere}\n").unwrap();
+async fn listener_external_auth_runs_before_route_matching() {
+    let Some(fixture) = Fixture::start().await else { return };
+    fixture.cluster.apply("apiVersion: v1\nkind: Namespace\nmetadata: {name: elsewhere}\n").unwrap();
     let pods = [("default", "auth"), ("default", "gold"), ("default", "plain"), ("elsewhere", "auth")];
-    stage.cluster.apply(&pods.map(answering).join("---\n")).unwrap();
-    stage.cluster.apply(GUARDED).unwrap();
-    let address = stage.address("default", "guarded").await;
+    fixture.cluster.apply(&pods.map(answering).join("---\n")).unwrap();
+    fixture.cluster.apply(GUARDED).unwrap();
+    let address = fixture.address("default", "guarded").await;
 
     let gold = "X-Echo-Set-Header: X-Tenant:gold\r\n";
-    stage.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
-    stage.answers(&address, "/app", "", (200, "\"pod\": \"plain\"")).await;
-    stage.answers(&address, "/app", "X-Tenant: gold\r\n", (200, "\"pod\": \"plain\"")).await;
-    stage.answers(&address, "/status/403", "", (403, "")).await; // of no rule
-    stage.answers(&address, "/of-no-rule", "", (404, "")).await;
+    fixture.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
+    fixture.answers(&address, "/app", "", (200, "\"pod\": \"plain\"")).await;
+    fixture.answers(&address, "/app", "X-Tenant: gold\r\n", (200, "\"pod\": \"plain\"")).await;
+    fixture.answers(&address, "/status/403", "", (403, "")).await; // no rule matches
+    fixture.answers(&address, "/of-no-rule", "", (404, "")).await;
 
-    stage.ask_instead(json!({"name": "nobody", "port": 80})).await;
-    stage.unresolved("InvalidListenerFilterRef").await;
-    stage.answers(&address, "/app", gold, (500, "")).await;
+    fixture.ask_instead(json!({"name": "nobody", "port": 80})).await;
+    fixture.unresolved("InvalidListenerFilterRef").await;
+    fixture.answers(&address, "/app", gold, (500, "")).await;
 
-    stage.ask_instead(json!({"name": "auth", "namespace": "elsewhere", "port": 80})).await;
-    stage.unresolved("RefNotPermitted").await;
-    stage.answers(&address, "/app", gold, (500, "")).await;
-    stage.cluster.apply(GRANT).unwrap();
-    stage.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
+    fixture.ask_instead(json!({"name": "auth", "namespace": "elsewhere", "port": 80})).await;
+    fixture.unresolved("RefNotPermitted").await;
+    fixture.answers(&address, "/app", gold, (500, "")).await;
+    fixture.cluster.apply(GRANT).unwrap();
+    fixture.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
     let resolved =
         |status: &Value| of_listener(status, "ResolvedRefs").is_some_and(|one| one["status"] == "True");
-    stage.when("Gateway", "default", "guarded", "resolved", resolved).await;
+    fixture.wait_for_status("Gateway", "default", "guarded", "resolved", resolved).await;
 
-    stage.cluster.apply(MISPLACED).unwrap();
+    fixture.cluster.apply(MISPLACED).unwrap();
     let refused = |status: &Value| {
         let accepted = of_listener(status, "Accepted");
         accepted.is_some_and(|one| one["status"] == "False" && one["reason"] == "InvalidListenerFilter")
     };
-    stage.when("ListenerSet", "default", "misplaced", "refused for its filter", refused).await;
+    fixture.wait_for_status("ListenerSet", "default", "misplaced", "refused for its filter", refused).await;
 }

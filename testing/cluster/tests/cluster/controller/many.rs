@@ -8,21 +8,21 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::controller::{
+    fixture::{Fixture, our_parent, status},
     site::SITE,
-    stage::{Stage, our_parent, status},
 };
 
-/// Requests at a time.
-const AT_A_TIME: usize = 16;
+/// The number of concurrent requests.
+const CONCURRENCY: usize = 16;
 
-/// Routes of this site, made and changed in numbers.
-pub(crate) struct Many {
+/// Creates, changes and deletes the site's routes in bulk.
+pub(crate) struct BulkRoutes {
     routes: Api<DynamicObject>,
 }
 
-impl Many {
-    pub(crate) fn of(stage: &Stage) -> Self {
-        Self { routes: stage.objects("v1", "HTTPRoute", SITE) }
+impl BulkRoutes {
+    pub(crate) fn of(fixture: &Fixture) -> Self {
+        Self { routes: fixture.objects("v1", "HTTPRoute", SITE) }
     }
 
     pub(crate) async fn create(&self, numbers: impl IntoIterator<Item = usize>) {
@@ -59,8 +59,8 @@ impl Many {
         .await;
     }
 
-    /// Whether each of the site's routes is accepted as it is now, and how many there are.
-    pub(crate) async fn are_right(&self) -> (bool, usize) {
+    /// Whether all of the site's routes are accepted in their current generation, and how many there are.
+    pub(crate) async fn all_accepted(&self) -> (bool, usize) {
         let all = self.routes.list(&ListParams::default()).await.unwrap();
         (all.items.iter().all(is_right), all.items.len())
     }
@@ -70,7 +70,7 @@ impl Many {
         numbers: impl IntoIterator<Item = usize>,
         ask: impl AsyncFn(usize) -> Result<(), kube::Error>,
     ) {
-        let asked = stream::iter(numbers).map(|number| ask(number)).buffer_unordered(AT_A_TIME);
+        let asked = stream::iter(numbers).map(|number| ask(number)).buffer_unordered(CONCURRENCY);
         asked.try_collect::<Vec<()>>().await.unwrap();
     }
 }

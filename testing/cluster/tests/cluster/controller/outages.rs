@@ -1,4 +1,4 @@
-//! The API server is away, or has forgotten.
+//! API server outages and etcd compaction.
 
 use std::time::Duration;
 
@@ -6,42 +6,42 @@ use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     audit::Audit,
-    client::{Visitor, get},
+    client::{TrafficLoop, get},
+    fixture::Fixture,
     site::{BYSTANDER, SITE, route},
-    stage::Stage,
 };
 
-/// Traffic is served as before while the API server is away, and after it has forgotten what it knew (410); what is
-/// changed right after is served, and nothing is said again that is said already.
+/// Traffic is served while the API server is down and after its history is compacted (410). A change made right
+/// afterwards is served, and no unchanged status is rewritten.
 #[tokio::test(flavor = "multi_thread")]
-async fn traffic_does_not_notice_an_outage_and_what_follows_is_quiet() {
-    let Some(mut stage) = Stage::start("outages").await else { return };
-    let address = stage.serve_site().await;
+async fn an_api_server_outage_affects_no_traffic_and_causes_no_redundant_writes() {
+    let Some(mut fixture) = Fixture::start_dedicated("outages").await else { return };
+    let address = fixture.serve_site().await;
     let mut audit = Audit::default();
     for (name, forgets) in [("after-restart", false), ("after-compaction", true)] {
-        audit.news(&stage.cluster);
-        let visitor = Visitor::start(&address, BYSTANDER);
-        stage.cluster.kill_apiserver();
+        audit.new_events(&fixture.cluster);
+        let traffic = TrafficLoop::start(&address, BYSTANDER);
+        fixture.cluster.kill_apiserver();
         if forgets {
-            stage.cluster.compact_etcd().unwrap();
+            fixture.cluster.compact_etcd().unwrap();
         }
-        // Long enough for every watch to have failed, and to wait between tries.
+        // Long enough for every watch to fail and back off.
         tokio::time::sleep(Duration::from_secs(3)).await;
-        stage.cluster.restart_apiserver().await.unwrap();
+        fixture.cluster.restart_apiserver().await.unwrap();
         let host = format!("{name}.example");
-        stage.cluster.apply(&route(name, &host)).unwrap();
+        fixture.cluster.apply(&route(name, &host)).unwrap();
         let begun = std::time::Instant::now();
         wait_for_async(&format!("{host} is served"), async || {
             get(&address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;
         eprintln!("{name}: served after {:?}", begun.elapsed());
-        stage.accepted(SITE, name).await;
+        fixture.accepted(SITE, name).await;
         eprintln!("{name}: status after {:?}", begun.elapsed());
-        let (wrong, right) = visitor.end().await;
+        let (wrong, right) = traffic.end().await;
         assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");
-        stage.attached(2 + usize::from(forgets)).await;
-        let written = audit.writes(&stage.cluster);
+        fixture.attached(2 + usize::from(forgets)).await;
+        let written = audit.writes(&fixture.cluster);
         let mut written: Vec<String> = written
             .into_iter()
             .map(|asked| format!("{} {} {}", asked.resource, asked.name, asked.code))

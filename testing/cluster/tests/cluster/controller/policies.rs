@@ -1,4 +1,5 @@
-//! Envoy Gateway's policies in a cluster: those that protect close their targets, embedded and in both kinds of fleet.
+//! Envoy Gateway's policies in a cluster: an unsupported security policy fails closed, in embedded mode and with
+//! both kinds of fleet.
 
 use std::fs;
 
@@ -9,9 +10,9 @@ use serde_json::{Value, json};
 
 use crate::controller::{
     client::get,
-    pods_of_fleets::{gateway, proxy},
+    envoy_pods::{gateway, proxy},
+    fixture::{Fixture, condition},
     site::{BYSTANDER, SITE, route, service},
-    stage::{Stage, condition},
 };
 
 /// The kinds and their plurals.
@@ -25,7 +26,7 @@ pub(crate) const POLICIES: [(&str, &str); 5] = [
 
 const NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
 
-impl Stage {
+impl Fixture {
     /// Installs Envoy Gateway's CRDs of the policies.
     pub(crate) fn install_policies(&self) {
         for (_, plural) in POLICIES {
@@ -48,18 +49,18 @@ fn on_route(name: &str) -> Value {
 }
 
 /// The CRDs come after the controller has started, as when Envoy Gateway's manifests are applied later.
-async fn policies_close_their_targets(stage: &Stage, address: &str) {
+async fn policies_close_their_targets(fixture: &Fixture, address: &str) {
     let responds = async |host: &str, status: u16| {
         let is_so = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
         wait_for_async(&format!("{host} responds with {status}"), is_so).await;
     };
     responds(BYSTANDER, 200).await;
-    stage.install_policies();
+    fixture.install_policies();
     let deny = json!({"targetRefs": on_route("admin"), "authorization": {"defaultAction": "Deny"}});
     let retry = json!({"targetRefs": on_route("bystander"), "retry": {"numRetries": 1}});
-    stage.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
-    stage.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
-    stage.cluster.apply(&route("admin", "admin.example")).unwrap();
+    fixture.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
+    fixture.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
+    fixture.cluster.apply(&route("admin", "admin.example")).unwrap();
     for (kind, name, says) in [
         ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is blocked"),
         ("BackendTrafficPolicy", "retry", "no effect on HTTPRoute/site/bystander: retry"),
@@ -72,38 +73,38 @@ async fn policies_close_their_targets(stage: &Stage, address: &str) {
                     && accepted["message"].as_str().unwrap().ends_with(says)
             })
         };
-        stage.when(kind, SITE, name, says, is_said).await;
+        fixture.wait_for_status(kind, SITE, name, says, is_said).await;
     }
     let is_closed = |status: &Value| condition(&status["parents"][0], NOT_APPLIED).is_some();
-    stage.when("HTTPRoute", SITE, "admin", "closed", is_closed).await;
+    fixture.wait_for_status("HTTPRoute", SITE, "admin", "closed", is_closed).await;
     responds("admin.example", 500).await;
     responds(BYSTANDER, 200).await;
 
-    stage.kubectl(&["delete", "securitypolicy/deny", "--namespace", SITE]);
+    fixture.kubectl(&["delete", "securitypolicy/deny", "--namespace", SITE]);
     responds("admin.example", 200).await;
-    stage.when("HTTPRoute", SITE, "admin", "open", |status| !is_closed(status)).await;
+    fixture.wait_for_status("HTTPRoute", SITE, "admin", "open", |status| !is_closed(status)).await;
 
     let selector =
         json!({"targetSelectors": [{"kind": "Gateway"}], "lua": [{"type": "Inline", "inline": "--"}]});
-    stage.cluster.apply(&policy("EnvoyExtensionPolicy", "script", &selector)).unwrap();
+    fixture.cluster.apply(&policy("EnvoyExtensionPolicy", "script", &selector)).unwrap();
     responds(BYSTANDER, 500).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_close_their_targets_in_the_embedded_proxy() {
-    let Some(mut stage) = Stage::start("policies").await else { return };
-    let address = stage.serve_site().await;
-    policies_close_their_targets(&stage, &address).await;
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    policies_close_their_targets(&fixture, &address).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_close_their_targets_in_fleets_of_both_engines() {
     for (engine, class) in [("native", CLASS), ("envoy", ENVOY_CLASS)] {
-        let Some(stage) = Stage::of_fleets(&format!("policies-{engine}"), engine).await else { return };
-        let host = stage.cluster.network().address();
+        let Some(fixture) = Fixture::start_fleets(engine).await else { return };
+        let host = fixture.cluster.network().address();
         let site =
             [proxy(1), gateway(class, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
-        stage.cluster.apply(&site.join("---\n")).unwrap();
-        policies_close_their_targets(&stage, &stage.address(SITE, "web").await).await;
+        fixture.cluster.apply(&site.join("---\n")).unwrap();
+        policies_close_their_targets(&fixture, &fixture.address(SITE, "web").await).await;
     }
 }

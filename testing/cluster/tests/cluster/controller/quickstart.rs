@@ -5,9 +5,9 @@ use std::{path::Path, process::Command};
 use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 
-use crate::controller::{client::get, stage::Stage};
+use crate::controller::{client::get, fixture::Fixture};
 
-/// The pods that the Services select, each answering with its own name.
+/// The pods that the Services select. Each responds with its own name.
 const PODS: [(&str, &str, u16); 4] = [
     ("shop", "storefront", 80),
     ("shop", "storefront-next", 80),
@@ -17,15 +17,16 @@ const PODS: [(&str, &str, u16); 4] = [
 
 /// The same manifests mean the same in a cluster as from files, and are served under the Gateway's address.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_quick_start_is_served_and_its_statuses_are_those_of_the_files() {
-    let Some(stage) = Stage::start("quickstart").await else { return };
+async fn the_quick_start_is_served_with_the_same_statuses_as_from_files() {
+    let Some(fixture) = Fixture::start().await else { return };
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/quickstart");
-    let applied = stage.cluster.kubectl().args(["apply", "--filename"]).arg(&files).output().unwrap();
-    // At the first try: kubectl applies in the order of the files' names, so each namespace is before what is in it.
+    let applied = fixture.cluster.kubectl().args(["apply", "--filename"]).arg(&files).output().unwrap();
+    // It succeeds the first time, because kubectl applies files in name order and each namespace precedes its
+    // contents.
     assert!(applied.status.success(), "{}", String::from_utf8_lossy(&applied.stderr));
     let pods: Vec<String> = PODS.into_iter().map(pod).collect();
-    stage.cluster.apply(&pods.join("---\n")).unwrap();
-    let address = stage.address("edge", "web").await;
+    fixture.cluster.apply(&pods.join("---\n")).unwrap();
+    let address = fixture.address("edge", "web").await;
 
     for (host, path, answering) in [
         ("blog.localhost", "/", "\"pod\": \"blog\""),
@@ -39,7 +40,7 @@ async fn the_quick_start_is_served_and_its_statuses_are_those_of_the_files() {
         .await;
     }
 
-    let printed = Command::new(&stage.program).args(["status", "-o", "json"]).arg(&files).output().unwrap();
+    let printed = Command::new(&fixture.program).args(["status", "-o", "json"]).arg(&files).output().unwrap();
     let expected: Value = serde_json::from_slice(&printed.stdout).unwrap();
     for item in expected["items"].as_array().unwrap() {
         let (kind, metadata) = (item["kind"].as_str().unwrap(), &item["metadata"]);
@@ -47,7 +48,7 @@ async fn the_quick_start_is_served_and_its_statuses_are_those_of_the_files() {
         let wanted = comparable(&item["status"]);
         let is_so = |status: &Value| comparable(status) == wanted;
         let what = format!("{wanted:#}");
-        stage.when(kind, namespace, name.as_str().unwrap(), &what, is_so).await;
+        fixture.wait_for_status(kind, namespace, name.as_str().unwrap(), &what, is_so).await;
     }
 }
 

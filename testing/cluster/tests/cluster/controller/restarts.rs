@@ -1,4 +1,4 @@
-//! A controller that is started again.
+//! Controller restarts.
 
 use std::{
     sync::{
@@ -12,31 +12,31 @@ use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     client::get,
-    many::Many,
-    stage::{CONTROLLER, Stage},
+    fixture::{CONTROLLER, Fixture},
+    many::BulkRoutes,
 };
 
 /// How many routes there are.
 const ROUTES: usize = 1000;
 
-/// Whoever connects while a controller starts is served by all that there is to serve, or does not get through: never by
-/// a part of it, for which a route, an endpoint or a Service is not there yet.
+/// While a controller starts, a client either cannot connect or gets the complete configuration, never one with
+/// routes, endpoints or Services still missing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_controller_that_starts_serves_everything_or_nothing() {
-    let Some(mut stage) = Stage::start("restarts").await else { return };
-    let address = stage.serve_site().await;
-    let many = Many::of(&stage);
+async fn a_starting_controller_never_serves_a_partial_configuration() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    let many = BulkRoutes::of(&fixture);
     many.create(0..ROUTES).await;
-    stage.attached(ROUTES + 1).await;
+    fixture.attached(ROUTES + 1).await;
     for kill in [false, true] {
         match kill {
-            true => stage.cluster.kill(CONTROLLER),
-            false => assert!(stage.cluster.terminate(CONTROLLER)),
+            true => fixture.cluster.kill(CONTROLLER),
+            false => assert!(fixture.cluster.terminate(CONTROLLER)),
         }
         let ends = Arc::new(AtomicBool::new(false));
-        let visits: Vec<_> = (0..4).map(|visitor| visit(&ends, &address, visitor)).collect();
+        let visits: Vec<_> = (0..4).map(|traffic| visit(&ends, &address, traffic)).collect();
         let began = Instant::now();
-        stage.start_controller();
+        fixture.start_controller();
         wait_for_async("the last route is served", async || {
             let host = format!("{}.example", ROUTES - 1);
             get(&address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
@@ -53,17 +53,17 @@ async fn a_controller_that_starts_serves_everything_or_nothing() {
     }
 }
 
-/// Asks for one route after the other until it is told to end: how often nobody was there, how often a route was served,
-/// and whatever else came.
+/// Requests each route in turn until stopped. Returns the numbers of refused connections and successes, and all
+/// other results.
 fn visit(
     ends: &Arc<AtomicBool>,
     address: &str,
-    visitor: usize,
+    traffic: usize,
 ) -> tokio::task::JoinHandle<(usize, usize, Vec<String>)> {
     let (ends, address) = (Arc::clone(ends), address.to_owned());
     tokio::spawn(async move {
         let (mut refused, mut served, mut wrong) = (0, 0, Vec::new());
-        for number in (0..ROUTES).cycle().skip(visitor * ROUTES / 4) {
+        for number in (0..ROUTES).cycle().skip(traffic * ROUTES / 4) {
             if ends.load(Ordering::Relaxed) {
                 break;
             }

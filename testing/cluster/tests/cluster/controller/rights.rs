@@ -1,4 +1,4 @@
-//! What the controller may do: what it lacks it names, and it asks for nothing else.
+//! The controller's RBAC: it reports a missing permission and needs no others.
 
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use kube::{Api, api::PostParams};
@@ -6,14 +6,14 @@ use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
     audit::Audit,
+    fixture::{CONTROLLER, Fixture},
     policies::POLICIES,
     site::{SITE, route},
-    stage::{CONTROLLER, Stage},
 };
 
-/// Resources that nothing here makes the controller ask for: kinds that this cluster does not serve, or lets everybody
-/// read, and statuses of kinds without objects.
-const UNASKED: [&str; 11] = [
+/// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
+/// everyone read, and the statuses of kinds without objects.
+const NOT_REQUESTED: [&str; 11] = [
     "backends",
     "backendtlspolicies/status",
     "clustertrustbundles",
@@ -27,50 +27,50 @@ const UNASKED: [&str; 11] = [
     "udproutes/status",
 ];
 
-/// With the rights of `deploy/` nothing is refused. Without one of them the controller runs on and names it in a
-/// warning; once it is back, it goes on by itself.
+/// With the RBAC in `deploy/`, no request is forbidden. Without one permission the controller keeps running and
+/// names it in a warning, and it recovers once the permission is restored.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_right_that_is_taken_away_is_named_and_ends_nothing() {
-    let Some(mut stage) = Stage::start("rights").await else { return };
-    stage.serve_site().await;
-    let mut refused = Audit::default().news(&stage.cluster);
+async fn a_revoked_permission_is_reported_and_not_fatal() {
+    let Some(mut fixture) = Fixture::start_dedicated("rights").await else { return };
+    fixture.serve_site().await;
+    let mut refused = Audit::default().new_events(&fixture.cluster);
     refused.retain(|asked| asked.code == 403);
     assert_eq!(refused, []);
 
-    let roles: Api<ClusterRole> = Api::all(stage.client.clone());
+    let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
     let whole = roles.get("portcullis").await.unwrap();
     for (turn, (rule, resource)) in rights(&whole).into_iter().enumerate() {
-        assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
+        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
         replace(&roles, without(&whole, rule, &resource)).await;
-        let before = stage.log(CONTROLLER).len();
-        stage.start_controller();
-        // There is something to write of each.
-        stage.cluster.apply(&route("changing", &format!("{turn}.example"))).unwrap();
+        let before = fixture.log(CONTROLLER).len();
+        fixture.start_controller();
+        // Cause a write to each resource.
+        fixture.cluster.apply(&route("changing", &format!("{turn}.example"))).unwrap();
         let labelled = format!(r#"{{"spec": {{"infrastructure": {{"labels": {{"turn": "{turn}"}}}}}}}}"#);
-        stage.kubectl(&["patch", "gateway/web", "--namespace", SITE, "--type=merge", "--patch", &labelled]);
+        fixture.kubectl(&["patch", "gateway/web", "--namespace", SITE, "--type=merge", "--patch", &labelled]);
         let delete = ["delete", "services,endpointslices", "--namespace", SITE, "--selector"];
         let of_gateway = "gateway.networking.k8s.io/gateway-name=web";
-        assert!(stage.cluster.kubectl().args(delete).arg(of_gateway).status().unwrap().success());
+        assert!(fixture.cluster.kubectl().args(delete).arg(of_gateway).status().unwrap().success());
         wait_for_async(&format!("a warning that names {resource} of rule {rule}"), async || {
-            let log = stage.log(CONTROLLER).split_off(before);
+            let log = fixture.log(CONTROLLER).split_off(before);
             log.lines().any(|line| names(line, &resource)).then_some(())
         })
         .await;
     }
     replace(&roles, whole).await;
-    stage.attached(2).await;
-    assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
+    fixture.attached(2).await;
+    assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
 }
 
-/// Each resource of each rule, with the rule's place.
+/// Each resource of each rule, with the rule's index.
 fn rights(role: &ClusterRole) -> Vec<(usize, String)> {
     let rules = role.rules.iter().flatten().enumerate();
     let all = rules.flat_map(|(place, rule)| {
         rule.resources.iter().flatten().map(move |resource| (place, resource.clone()))
     });
-    // This cluster has no CRDs of Envoy Gateway's policies either; `verbs` takes those rights away.
+    // This cluster has no Envoy Gateway policy CRDs either. `verbs` tests those permissions.
     let is_policy = |resource: &str| POLICIES.iter().any(|(_, plural)| resource.starts_with(plural));
-    all.filter(|(_, resource)| !UNASKED.contains(&resource.as_str()) && !is_policy(resource)).collect()
+    all.filter(|(_, resource)| !NOT_REQUESTED.contains(&resource.as_str()) && !is_policy(resource)).collect()
 }
 
 fn without(role: &ClusterRole, rule: usize, resource: &str) -> ClusterRole {
@@ -90,7 +90,7 @@ async fn replace(roles: &Api<ClusterRole>, mut role: ClusterRole) {
     roles.replace("portcullis", &PostParams::default(), &role).await.unwrap();
 }
 
-/// Whether a line warns that access to a resource is refused.
+/// Whether a log line warns that access to a resource is forbidden.
 fn names(line: &str, resource: &str) -> bool {
     line.contains(" WARN ") && line.contains(&format!("resource \"{resource}\""))
 }

@@ -1,12 +1,12 @@
-//! Addresses by routability (GEP-5093), which the official suite does not try.
+//! Address routability (GEP-5093), which the official suite does not test.
 
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{Api, api::ListParams};
 use serde_json::{Value, json};
 
-use crate::controller::stage::{Stage, condition, status, verdict};
+use crate::controller::fixture::{Fixture, condition, condition_status, status};
 
-/// Of the test cluster's ServiceCIDR, 10.96.0.0/16, and of no cluster's.
+/// An address inside the test cluster's ServiceCIDR, 10.96.0.0/16, and one outside it.
 const GIVEN: &str = "10.96.123.45";
 const OUTSIDE: &str = "10.97.0.1";
 
@@ -25,17 +25,19 @@ spec:
   listeners: [{name: http, port: 80, protocol: HTTP}]
 ";
 
-/// Each entry is judged alone: an address of the ServiceCIDR is that of a Service of the Gateway's own, which leads to
-/// where the Gateway is bound; what cannot be had is named, and keeps nothing else from being served.
+/// Each entry is handled independently. An address in the ServiceCIDR becomes the cluster IP of a Service that
+/// points to the Gateway's bound address. An entry that cannot be assigned is reported and does not block the
+/// others.
 #[tokio::test(flavor = "multi_thread")]
-async fn addresses_of_the_cluster_are_those_of_services() {
-    let Some(stage) = Stage::start("routability").await else { return };
-    stage.cluster.apply(GATEWAY).unwrap();
+async fn cluster_routable_addresses_are_assigned_through_services() {
+    let Some(fixture) = Fixture::start().await else { return };
+    fixture.cluster.apply(GATEWAY).unwrap();
     let settled = |status: &Value| {
         let shown = status["addresses"].as_array().map_or(0, Vec::len);
-        verdict(status, "Programmed") == Some("True") && shown == 3
+        condition_status(status, "Programmed") == Some("True") && shown == 3
     };
-    let gateway = stage.when("Gateway", "default", "inner", "reached in three places", settled).await;
+    let gateway =
+        fixture.wait_for_status("Gateway", "default", "inner", "reached in three places", settled).await;
     let status = status(&gateway);
 
     let assigned = condition(status, "AddressesAssigned").unwrap();
@@ -50,13 +52,13 @@ async fn addresses_of_the_cluster_are_those_of_services() {
     assert_eq!(routability, ["Cluster", "Cluster", "testing.x-k8s.io/sentinel"]);
     assert_eq!(address(1), GIVEN);
 
-    let services: Api<Service> = Api::namespaced(stage.client.clone(), "default");
+    let services: Api<Service> = Api::namespaced(fixture.client.clone(), "default");
     let own = ListParams::default().labels("gateway.networking.k8s.io/gateway-name=inner");
     let ips: Vec<String> =
         services.list(&own).await.unwrap().items.into_iter().filter_map(cluster_ip).collect();
     assert_eq!(ips.len(), 2, "the API server takes none for {OUTSIDE}: {ips:?}");
     assert!(ips.iter().any(|ip| ip == address(0)) && ips.iter().any(|ip| ip == GIVEN), "{ips:?}");
-    let slices: Api<EndpointSlice> = Api::namespaced(stage.client.clone(), "default");
+    let slices: Api<EndpointSlice> = Api::namespaced(fixture.client.clone(), "default");
     for slice in slices.list(&own).await.unwrap() {
         let endpoints: Vec<&String> =
             slice.endpoints.iter().flatten().flat_map(|one| &one.addresses).collect();

@@ -5,15 +5,15 @@ use std::net::Ipv4Addr;
 use portcullis_testkit::wait_for_async;
 use serde_json::Value;
 
-use crate::controller::{client::get, stage::Stage};
+use crate::controller::{client::get, fixture::Fixture};
 
-/// The namespace of it all.
+/// The site's namespace.
 pub(crate) const SITE: &str = "site";
 
-/// A host that is served all the time, whatever happens to others.
+/// A host that must be served throughout, whatever happens to other routes.
 pub(crate) const BYSTANDER: &str = "bystander.example";
 
-impl Stage {
+impl Fixture {
     /// Starts a backend, and serves [`BYSTANDER`] from it; returns the Gateway's address.
     pub(crate) async fn serve_site(&mut self) -> String {
         let host = self.cluster.network().address();
@@ -46,14 +46,14 @@ spec:
         address
     }
 
-    /// Waits until the Gateway says that it has so many routes.
+    /// Waits until the Gateway reports this number of attached routes.
     pub(crate) async fn attached(&self, count: usize) {
         let is_so = |status: &Value| status["listeners"][0]["attachedRoutes"] == count;
-        self.when("Gateway", SITE, "web", &format!("the parent of {count} routes"), is_so).await;
+        self.wait_for_status("Gateway", SITE, "web", &format!("the parent of {count} routes"), is_so).await;
     }
 }
 
-/// A route of a host to the backend.
+/// A route from a host to the backend.
 pub(crate) fn route(name: &str, host: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1
@@ -67,7 +67,7 @@ spec:
     )
 }
 
-/// A Service of the site that leads to a port of an address.
+/// A Service in the site's namespace with one endpoint.
 pub(crate) fn service(name: &str, address: Ipv4Addr, port: u16) -> String {
     format!(
         "apiVersion: v1

@@ -1,32 +1,36 @@
-//! Connections that last longer than what is changed around them.
+//! Long-lived connections during configuration changes.
 
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
-    client::{Kept, echoes},
+    client::{EchoConnection, echoes},
+    fixture::Fixture,
     site::{SITE, route, service},
-    stage::Stage,
 };
 
 /// The port of the TCP listener.
 const PORT: u16 = 9000;
 
-/// Changes that have nothing to do with a WebSocket and a TCP connection, or say again what is said already, and an API
-/// server that was away and has forgotten: both live, and new ones are taken all the while.
+/// A WebSocket and a TCP connection survive unrelated changes, no-op changes, and an API server outage with
+/// compaction. New connections are accepted throughout.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_does_not_concern_a_connection_does_not_end_it() {
-    let Some(mut stage) = Stage::start("tunnels").await else { return };
-    let address = stage.serve_site().await;
-    let machine = stage.cluster.network().machine_address();
+async fn unrelated_changes_do_not_close_connections() {
+    let Some(mut fixture) = Fixture::start_dedicated("tunnels").await else { return };
+    let address = fixture.serve_site().await;
+    let machine = fixture.cluster.network().machine_address();
     let port = echoes(machine).await;
-    stage.cluster.apply(&format!("{GATEWAY}---\n{}", service("sockets", machine, port))).unwrap();
-    stage.cluster.apply(&route("sockets", "sockets.example").replace("name: echo", "name: sockets")).unwrap();
-    stage.accepted(SITE, "sockets").await;
-    let mut tunnel =
-        wait_for_async("the tunnel is open", async || Kept::upgrade(&address, "sockets.example").await.ok())
-            .await;
+    fixture.cluster.apply(&format!("{GATEWAY}---\n{}", service("sockets", machine, port))).unwrap();
+    fixture
+        .cluster
+        .apply(&route("sockets", "sockets.example").replace("name: echo", "name: sockets"))
+        .unwrap();
+    fixture.accepted(SITE, "sockets").await;
+    let mut tunnel = wait_for_async("the tunnel is open", async || {
+        EchoConnection::upgrade(&address, "sockets.example").await.ok()
+    })
+    .await;
     let mut stream = wait_for_async("TCP is served", async || {
-        let mut stream = Kept::open(&address, PORT).await.ok()?;
+        let mut stream = EchoConnection::open(&address, PORT).await.ok()?;
         stream.echo("first").await.ok().map(|()| stream)
     })
     .await;
@@ -46,48 +50,51 @@ async fn what_does_not_concern_a_connection_does_not_end_it() {
         ("its endpoints as they are", Some(service("sockets", machine, port))),
     ] {
         match &file {
-            Some(file) => stage.cluster.apply(file).unwrap(),
+            Some(file) => fixture.cluster.apply(file).unwrap(),
             None => {
                 let object = if what.contains("route") { "httproute/sockets" } else { "gateway/web" };
-                stage.kubectl(&["label", object, "--namespace", SITE, "touched=yes"]);
+                fixture.kubectl(&["label", object, "--namespace", SITE, "touched=yes"]);
             }
         }
-        settled(&stage, &address, what).await;
+        settled(&fixture, &address, what).await;
         wrong.extend(both(&mut tunnel, &mut stream, what).await);
     }
     for object in ["gateway/other", "httproute/other", "listenerset/more", "backendtlspolicy/other"] {
-        stage.kubectl(&["delete", object, "--namespace", SITE]);
-        settled(&stage, &address, &format!("without {object}")).await;
+        fixture.kubectl(&["delete", object, "--namespace", SITE]);
+        settled(&fixture, &address, &format!("without {object}")).await;
         wrong.extend(both(&mut tunnel, &mut stream, object).await);
     }
-    stage.cluster.kill_apiserver();
-    stage.cluster.compact_etcd().unwrap();
+    fixture.cluster.kill_apiserver();
+    fixture.cluster.compact_etcd().unwrap();
     wrong.extend(both(&mut tunnel, &mut stream, "an API server that is away").await);
     wrong.extend(new_ones(&address, "an API server that is away").await);
-    stage.cluster.restart_apiserver().await.unwrap();
-    settled(&stage, &address, "after all").await;
+    fixture.cluster.restart_apiserver().await.unwrap();
+    settled(&fixture, &address, "after all").await;
     wrong.extend(both(&mut tunnel, &mut stream, "an API server that is back").await);
     wrong.extend(new_ones(&address, "an API server that is back").await);
     assert_eq!(wrong, [""; 0]);
 }
 
-/// Waits until what is changed after everything else is in effect.
-async fn settled(stage: &Stage, address: &str, what: &str) {
+/// Makes one more change and waits for it, which shows that all earlier ones are in effect.
+async fn settled(fixture: &Fixture, address: &str, what: &str) {
     let host: String = what.chars().filter(char::is_ascii_lowercase).chain(".last".chars()).collect();
-    stage.cluster.apply(&route("last", &host)).unwrap();
+    fixture.cluster.apply(&route("last", &host)).unwrap();
     wait_for_async(&format!("{host} is served"), async || {
         crate::controller::client::get(address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
 }
 
-async fn both(tunnel: &mut Kept, stream: &mut Kept, what: &str) -> Vec<String> {
+async fn both(tunnel: &mut EchoConnection, stream: &mut EchoConnection, what: &str) -> Vec<String> {
     let said = [tunnel.echo("tunnel").await, stream.echo("stream").await];
     said.into_iter().filter_map(Result::err).map(|error| format!("{what}: {error}")).collect()
 }
 
 async fn new_ones(address: &str, what: &str) -> Vec<String> {
-    match (Kept::upgrade(address, "sockets.example").await, Kept::open(address, PORT).await) {
+    match (
+        EchoConnection::upgrade(address, "sockets.example").await,
+        EchoConnection::open(address, PORT).await,
+    ) {
         (Ok(mut tunnel), Ok(mut stream)) => both(&mut tunnel, &mut stream, what).await,
         (tunnel, stream) => {
             vec![format!("{what}: no new ones, {:?}, {:?}", tunnel.err(), stream.err())]

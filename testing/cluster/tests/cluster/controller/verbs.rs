@@ -1,29 +1,29 @@
-//! Each verb that `deploy/rbac.yaml` allows is used, and missed by name.
+//! Each verb that `deploy/rbac.yaml` grants is used, and is reported when it is missing.
 
 use std::{collections::BTreeSet, fs};
 
 use k8s_openapi::api::rbac::v1::{ClusterRole, PolicyRule, Role};
 use kube::{Api, api::PostParams};
-use portcullis_cluster_testing::rights::{self, Right};
+use portcullis_cluster_testing::rights::{self, Permission};
 use portcullis_golang::Module;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
+    fixture::{CONTROLLER, Fixture, status},
     policies::POLICIES,
     site::route,
-    stage::{CONTROLLER, Stage, status},
 };
 
-/// The name of the role that is the whole cluster's, and of the controller's namespace.
+/// The name of the ClusterRole and of the controller's namespace.
 const PORTCULLIS: &str = "portcullis";
 
-/// The one about the Lease.
+/// The Role for the Lease.
 const LEADER: &str = "portcullis-leader";
 
-/// What lets every ServiceAccount read ClusterTrustBundles; an API server makes it anew when it starts.
-const EVERYBODYS: &str = "system:cluster-trust-bundle-discovery";
+/// The binding that lets every ServiceAccount read ClusterTrustBundles. The API server recreates it on startup.
+const DISCOVERY_BINDING: &str = "system:cluster-trust-bundle-discovery";
 
-/// In `verbs.yaml`, what refers to the Service or the Gateway.
+/// The objects in `verbs.yaml` that refer to the Service or the Gateway.
 const REFERRERS: [(&str, &str); 7] = [
     ("HTTPRoute", "http"),
     ("GRPCRoute", "grpc"),
@@ -34,64 +34,63 @@ const REFERRERS: [(&str, &str); 7] = [
     ("BackendTLSPolicy", "to-echo"),
 ];
 
-/// In a status that we have written; the API server's default has no condition of a generation.
+/// Present in a status that we wrote, but not in the API server's default status.
 const JUDGED: &str = "observedGeneration";
 
-/// Without a verb, for all resources at once, the controller warns of each that it misses, and runs on; once the verb
-/// is back, it goes on by itself. All in all it has used every right that it has.
+/// When a verb is revoked for all resources, the controller warns about each and keeps running, and it recovers
+/// once the verb is restored. By the end it has used every permission.
 #[tokio::test(flavor = "multi_thread")]
-async fn every_verb_of_every_resource_is_used_and_missed_by_name() {
-    let Some(mut stage) = Stage::start("verbs").await else { return };
+async fn every_permission_is_used_and_reported_when_missing() {
+    let Some(mut fixture) = Fixture::start_dedicated("verbs").await else { return };
     for plural in ["backends", "envoyproxies"] {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
-        stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
+        fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    stage.install_policies();
-    stage.serve_site().await;
-    let exempt = exempt(&stage).await;
-    let roles: Api<ClusterRole> = Api::all(stage.client.clone());
+    fixture.install_policies();
+    fixture.serve_site().await;
+    let exempt = exempt(&fixture).await;
+    let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
     let whole = roles.get(PORTCULLIS).await.unwrap();
     for verb in ["watch", "list", "get", "update", "create", "patch", "delete"] {
         if verb == "list" {
-            stage.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
+            fixture.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
         }
         let rules = whole.rules.clone().unwrap();
-        let missed: BTreeSet<Right> = rules
+        let missed: BTreeSet<Permission> = rules
             .iter()
             .flat_map(rights::of_rule)
             .filter(|right| right.verb == verb && !exempt(right))
             .collect();
-        let before = stage.log(CONTROLLER).len();
-        stage.kubectl(&["delete", "clusterrolebinding", EVERYBODYS, "--ignore-not-found"]);
+        let before = fixture.log(CONTROLLER).len();
+        fixture.kubectl(&["delete", "clusterrolebinding", DISCOVERY_BINDING, "--ignore-not-found"]);
         replace(&roles, &ClusterRole { rules: Some(without(&rules, verb)), ..whole.clone() }).await;
-        // Anew, for it tells again and again of nothing.
-        assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
-        stage.start_controller();
+        // Restart it, because it does not repeat its warnings.
+        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
+        fixture.start_controller();
         if !["watch", "list"].contains(&verb) {
-            says(&stage, before, "became the leader").await;
-            says(&stage, before, "the cluster is read").await;
+            says(&fixture, before, "became the leader").await;
+            says(&fixture, before, "the cluster is read").await;
         }
-        give_occasions(&stage, verb).await;
-        warns_of(&stage, before, &missed).await;
+        exercise_permissions(&fixture, verb).await;
+        warns_of(&fixture, before, &missed).await;
         replace(&roles, &whole).await;
         let name = format!("after-{verb}");
-        stage.cluster.apply(&route(&name, &format!("{name}.example"))).unwrap();
-        stage.accepted("site", &name).await;
+        fixture.cluster.apply(&route(&name, &format!("{name}.example"))).unwrap();
+        fixture.accepted("site", &name).await;
     }
-    the_lease_is_missed(&mut stage).await;
+    the_lease_is_missed(&mut fixture).await;
     let all_used = async || {
-        let mut unused = rights::unused(rights::CONTROLLER, &stage.cluster.log("audit").unwrap()).unwrap();
+        let mut unused = rights::unused(rights::CONTROLLER, &fixture.cluster.log("audit").unwrap()).unwrap();
         unused.retain(|right| !exempt(right));
         unused.is_empty().then_some(())
     };
     wait_for_async("every right is used", all_used).await;
 }
 
-/// What nothing here makes the controller do: a race alone gives occasion to read a namespace, when the watch that
-/// tells of a new one is later than that which tells of its first route; and routes that it does not serve get no
-/// status.
-async fn exempt(stage: &Stage) -> impl Fn(&Right) -> bool + use<> {
-    let class = stage.objects("v1", "GatewayClass", "").get(PORTCULLIS).await.unwrap();
+/// The permissions that this test cannot exercise. A namespace is only read in a race, when its watch event arrives
+/// after that of its first route. Route kinds that are not served get no status.
+async fn exempt(fixture: &Fixture) -> impl Fn(&Permission) -> bool + use<> {
+    let class = fixture.objects("v1", "GatewayClass", "").get(PORTCULLIS).await.unwrap();
     let features = status(&class)["supportedFeatures"].as_array().unwrap();
     let features: Vec<String> =
         features.iter().map(|feature| feature["name"].as_str().unwrap().to_lowercase()).collect();
@@ -102,26 +101,26 @@ async fn exempt(stage: &Stage) -> impl Fn(&Right) -> bool + use<> {
     }
 }
 
-/// Without a right to the Lease nothing is written, and the warning says why.
-async fn the_lease_is_missed(stage: &mut Stage) {
-    let roles: Api<Role> = Api::namespaced(stage.client.clone(), PORTCULLIS);
+/// Without permission for the Lease nothing is written, and a warning says why.
+async fn the_lease_is_missed(fixture: &mut Fixture) {
+    let roles: Api<Role> = Api::namespaced(fixture.client.clone(), PORTCULLIS);
     let whole = roles.get(LEADER).await.unwrap();
     let rules = whole.rules.clone().unwrap();
     for right in rules.iter().flat_map(rights::of_rule) {
-        assert!(stage.cluster.terminate(CONTROLLER), "it has ended by itself");
+        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
         if right.verb == "create" {
-            stage.kubectl(&["delete", "lease", PORTCULLIS, "--namespace", PORTCULLIS]);
+            fixture.kubectl(&["delete", "lease", PORTCULLIS, "--namespace", PORTCULLIS]);
         }
         let mut less = Role { rules: Some(without(&rules, &right.verb)), ..whole.clone() };
         less.metadata.resource_version = None;
         roles.replace(LEADER, &PostParams::default(), &less).await.unwrap();
-        let before = stage.log(CONTROLLER).len();
-        stage.start_controller();
-        warns_of(stage, before, &BTreeSet::from([right])).await;
+        let before = fixture.log(CONTROLLER).len();
+        fixture.start_controller();
+        warns_of(fixture, before, &BTreeSet::from([right])).await;
         let mut whole = whole.clone();
         whole.metadata.resource_version = None;
         roles.replace(LEADER, &PostParams::default(), &whole).await.unwrap();
-        says(stage, before, "became the leader").await;
+        says(fixture, before, "became the leader").await;
     }
 }
 
@@ -138,32 +137,32 @@ async fn replace(roles: &Api<ClusterRole>, role: &ClusterRole) {
     roles.replace(PORTCULLIS, &PostParams::default(), &role).await.unwrap();
 }
 
-/// Waits until the controller has said something since then.
-async fn says(stage: &Stage, since: usize, what: &str) {
-    let said = async || stage.log(CONTROLLER).split_off(since).contains(what).then_some(());
+/// Waits until the log contains `what` after the offset `since`.
+async fn says(fixture: &Fixture, since: usize, what: &str) {
+    let said = async || fixture.log(CONTROLLER).split_off(since).contains(what).then_some(());
     wait_for_async(what, said).await;
 }
 
-/// Waits until warnings since then name all these rights.
-async fn warns_of(stage: &Stage, since: usize, missed: &BTreeSet<Right>) {
+/// Waits until the warnings after the offset `since` name all these permissions.
+async fn warns_of(fixture: &Fixture, since: usize, missed: &BTreeSet<Permission>) {
     for right in missed {
         let words =
             format!("cannot {} resource \"{}\" in API group \"{}\"", right.verb, right.resource, right.group);
         let is_named = || {
-            let log = stage.log(CONTROLLER).split_off(since);
+            let log = fixture.log(CONTROLLER).split_off(since);
             log.lines().any(|line| line.contains(" WARN ") && line.contains(&words))
         };
         wait_for_async(&format!("a warning: {words}"), async || is_named().then_some(())).await;
     }
 }
 
-/// Makes objects of every kind in a namespace, those that refer to others first: there is something to read and to
-/// write of each. Who refers to what is then taken away is read again.
-async fn give_occasions(stage: &Stage, verb: &str) {
+/// Creates objects of every kind in a namespace, referrers first, so that the controller reads and writes each.
+/// Then deletes the referenced objects, which causes further reads.
+async fn exercise_permissions(fixture: &Fixture, verb: &str) {
     if verb == "delete" {
-        // Its Service goes by us: the API server takes away what belonged to objects that are gone, and it is there.
+        // The controller must delete the Service itself: the Gateway still exists, so garbage collection does not.
         let other = r#"{"spec": {"gatewayClassName": "of-nobody"}}"#;
-        return stage.kubectl(&[
+        return fixture.kubectl(&[
             "patch",
             "gateway/web",
             "--namespace=update",
@@ -172,13 +171,15 @@ async fn give_occasions(stage: &Stage, verb: &str) {
             other,
         ]);
     }
-    stage.cluster.apply(&include_str!("verbs.yaml").replace("NAMESPACE", verb)).unwrap();
+    fixture.cluster.apply(&include_str!("verbs.yaml").replace("NAMESPACE", verb)).unwrap();
     if verb == "get" {
-        // Of what has been taken away they are read again only once they have been understood.
+        // A deleted target is only read again for objects that the controller has already processed.
         for (kind, name) in REFERRERS.into_iter().chain(POLICIES.map(|(kind, _)| (kind, "policy"))) {
             let what = "judged with what may be read";
-            stage.when(kind, verb, name, what, |status| status.to_string().contains(JUDGED)).await;
+            fixture
+                .wait_for_status(kind, verb, name, what, |status| status.to_string().contains(JUDGED))
+                .await;
         }
-        stage.kubectl(&["delete", "service/echo", "gateway/web", "--namespace", verb]);
+        fixture.kubectl(&["delete", "service/echo", "gateway/web", "--namespace", verb]);
     }
 }

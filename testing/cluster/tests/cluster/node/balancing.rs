@@ -1,4 +1,4 @@
-//! What stands for load balancers.
+//! The load balancer substitute.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,11 +11,11 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::node::space::{IMAGE, Space};
+use crate::node::namespace::{IMAGE, TestNamespace};
 
-const IN_TIME: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
-pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &Space<'_>) {
+pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &TestNamespace<'_>) {
     let deployments: Api<Deployment> = Api::namespaced(space.client.clone(), space.name);
     let services: Api<Service> = Api::namespaced(space.client.clone(), space.name);
     let field =
@@ -42,7 +42,7 @@ pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &
     });
     services.create(&PostParams::default(), &serde_json::from_value(service).unwrap()).await.unwrap();
     let has_address = |service: Option<&Service>| service.is_some_and(|service| address(service).is_some());
-    let served = timeout(IN_TIME, await_condition(services, "balanced", has_address));
+    let served = timeout(DEADLINE, await_condition(services, "balanced", has_address));
     let service = served.await.expect("it has no address").unwrap().unwrap();
     let ip = address(&service).unwrap();
     assert!(
@@ -69,10 +69,10 @@ async fn answered_by_both(address: &str) {
             }
         }
     };
-    timeout(IN_TIME, answered).await.unwrap_or_else(|_| panic!("{address} does not lead to both pods"));
+    timeout(DEADLINE, answered).await.unwrap_or_else(|_| panic!("{address} does not lead to both pods"));
 }
 
-/// The pod that answers, if one does.
+/// The name of the pod that responds, if any.
 async fn answering(address: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).await.ok()?;
     stream.write_all(b"GET /hello HTTP/1.1\r\nHost: echo\r\nConnection: close\r\n\r\n").await.ok()?;

@@ -1,12 +1,12 @@
-//! Containers: what they are given, their order, their restarts.
+//! Containers: environment, arguments, order and restarts.
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, api::PostParams};
 use serde_json::json;
 
-use crate::node::space::{IMAGE, Space, container, is_ready, phase, shell};
+use crate::node::namespace::{IMAGE, TestNamespace, container, is_ready, phase, shell};
 
-pub(crate) async fn environment_and_arguments(space: &Space<'_>) {
+pub(crate) async fn environment_and_arguments(space: &TestNamespace<'_>) {
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let env = json!([
@@ -26,17 +26,17 @@ pub(crate) async fn environment_and_arguments(space: &Space<'_>) {
         let state = container(pod, "main").and_then(|status| status.state.as_ref()?.waiting.as_ref());
         state.is_some_and(|waiting| waiting.message.as_deref() == Some("secret \"later\" not found"))
     };
-    space.when("given", "waiting for its variable", waits).await;
+    space.wait_for_pod("given", "waiting for its variable", waits).await;
     let secrets: Api<Secret> = Api::namespaced(space.client.clone(), space.name);
     let secret = json!({"metadata": {"name": "later"}, "stringData": {"key": "hidden"}});
     secrets.create(&PostParams::default(), &serde_json::from_value(secret).unwrap()).await.unwrap();
-    let pod = space.when("given", "over", |pod| phase(pod) == "Succeeded").await;
+    let pod = space.wait_for_pod("given", "over", |pod| phase(pod) == "Succeeded").await;
     let address = pod.status.unwrap().pod_ip.unwrap();
     let expected = format!("given $(POD)\nenvironment/given on node\nhidden\n/made/for/it\n{address}\n");
     assert_eq!(space.kubectl(&["logs", "given"]), expected);
 }
 
-pub(crate) async fn init_containers_come_first(space: &Space<'_>) {
+pub(crate) async fn init_containers_come_first(space: &TestNamespace<'_>) {
     let shared = |mut container: serde_json::Value| {
         container["volumeMounts"] = json!([{"name": "shared", "mountPath": "/shared"}]);
         container
@@ -55,7 +55,7 @@ pub(crate) async fn init_containers_come_first(space: &Space<'_>) {
         "volumes": [{"name": "shared", "emptyDir": {}}],
     });
     space.pod("ordered", spec).await;
-    let pod = space.when("ordered", "ready", is_ready).await;
+    let pod = space.wait_for_pod("ordered", "ready", is_ready).await;
     let code = |name: &str| Some(container(&pod, name)?.state.as_ref()?.terminated.as_ref()?.exit_code);
     assert_eq!((code("first"), code("last"), code("sidecar")), (Some(0), Some(0), None));
     assert_eq!(space.kubectl(&["logs", "ordered", "--container=main"]), "first\nsidecar\nlast\n");
@@ -66,11 +66,11 @@ pub(crate) async fn init_containers_come_first(space: &Space<'_>) {
         "containers": [shell("main", "echo never")],
     });
     space.pod("failing", spec).await;
-    let pod = space.when("failing", "failed", |pod| phase(pod) == "Failed").await;
+    let pod = space.wait_for_pod("failing", "failed", |pod| phase(pod) == "Failed").await;
     assert!(container(&pod, "main").unwrap().state.as_ref().unwrap().waiting.is_some());
 }
 
-pub(crate) async fn the_restart_policy_is_kept(space: &Space<'_>) {
+pub(crate) async fn the_restart_policy_is_kept(space: &TestNamespace<'_>) {
     let spec =
         |policy: &str, script: &str| json!({"restartPolicy": policy, "containers": [shell("main", script)]});
     space.pod("never", spec("Never", "exit 3")).await;
@@ -78,19 +78,19 @@ pub(crate) async fn the_restart_policy_is_kept(space: &Space<'_>) {
     space.pod("always", spec("Always", "echo run; exit 0")).await;
     space.pod("killed", spec("Never", "kill -9 $$$$")).await;
 
-    let pod = space.when("never", "failed", |pod| phase(pod) == "Failed").await;
+    let pod = space.wait_for_pod("never", "failed", |pod| phase(pod) == "Failed").await;
     let code =
         |pod: &Pod| container(pod, "main")?.state.as_ref()?.terminated.as_ref().map(|ended| ended.exit_code);
     assert_eq!(code(&pod), Some(3));
-    let pod = space.when("killed", "failed", |pod| phase(pod) == "Failed").await;
+    let pod = space.wait_for_pod("killed", "failed", |pod| phase(pod) == "Failed").await;
     assert_eq!(code(&pod), Some(137));
-    let pod = space.when("on-failure", "over", |pod| phase(pod) == "Succeeded").await;
+    let pod = space.wait_for_pod("on-failure", "over", |pod| phase(pod) == "Succeeded").await;
     assert_eq!(container(&pod, "main").unwrap().restart_count, 0);
     let backs_off = |pod: &Pod| {
         let status = container(pod, "main").filter(|status| status.restart_count >= 1);
         let waiting = status.and_then(|status| status.state.as_ref()?.waiting.as_ref());
         waiting.is_some_and(|waiting| waiting.reason.as_deref() == Some("CrashLoopBackOff"))
     };
-    space.when("always", "backing off", backs_off).await;
+    space.wait_for_pod("always", "backing off", backs_off).await;
     assert_eq!(space.kubectl(&["logs", "always", "--previous"]), "run\n");
 }

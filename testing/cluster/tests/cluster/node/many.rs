@@ -16,12 +16,12 @@ use tokio::{
     time::timeout,
 };
 
-use crate::node::space::{IMAGE, Space};
+use crate::node::namespace::{IMAGE, TestNamespace};
 
-/// What the conformance suite starts with has to be there soon; and a namespace has 30 s to vanish.
-const IN_TIME: Duration = Duration::from_secs(10);
+/// The conformance suite needs its initial pods quickly, and allows 30 s for deleting a namespace.
+const DEADLINE: Duration = Duration::from_secs(10);
 
-pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &Space<'_>) {
+pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &TestNamespace<'_>) {
     let deployments: Api<Deployment> = Api::namespaced(space.client.clone(), space.name);
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
@@ -46,7 +46,7 @@ pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &Space<'_>) {
     let ready = |deployment: Option<&Deployment>| {
         deployment.and_then(|deployment| deployment.status.as_ref()?.ready_replicas) == Some(40)
     };
-    timeout(IN_TIME, await_condition(deployments.clone(), "echo", ready))
+    timeout(DEADLINE, await_condition(deployments.clone(), "echo", ready))
         .await
         .expect("40 pods are not ready")
         .unwrap();
@@ -62,13 +62,13 @@ pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &Space<'_>) {
     let begin = Instant::now();
     deployments.delete("echo", &DeleteParams::foreground()).await.unwrap();
     let gone = await_condition(deployments, "echo", |deployment: Option<&Deployment>| deployment.is_none());
-    timeout(IN_TIME, gone).await.expect("the pods are still there").unwrap();
+    timeout(DEADLINE, gone).await.expect("the pods are still there").unwrap();
     println!("40 pods were gone after {:?}", begin.elapsed());
     assert_eq!(address_of_the_bridge(space), bridge);
 }
 
-/// Its link-layer address.
-fn address_of_the_bridge(space: &Space<'_>) -> String {
+/// The bridge's MAC address.
+fn address_of_the_bridge(space: &TestNamespace<'_>) -> String {
     let shown =
         space.cluster.command("cat").arg(format!("/sys/class/net/{BRIDGE}/address")).output().unwrap();
     assert!(shown.status.success());

@@ -7,9 +7,9 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::node::space::{IMAGE, Space, condition, container, is_ready, shell};
+use crate::node::namespace::{IMAGE, TestNamespace, condition, container, is_ready, shell};
 
-/// A container that is ready while a file has a text.
+/// A container that is ready while a file contains `text`.
 fn reader(name: &str, file: &str, text: &str) -> Value {
     let mut container = shell(name, "sleep 1000000");
     container["volumeMounts"] = json!([{"name": "secret", "mountPath": "/etc/secret-volume"}]);
@@ -18,7 +18,7 @@ fn reader(name: &str, file: &str, text: &str) -> Value {
     container
 }
 
-pub(crate) async fn a_pod_waits_for_its_secret_alone_and_follows_it(space: &Space<'_>) {
+pub(crate) async fn a_pod_waits_for_its_secret_alone_and_follows_it(space: &TestNamespace<'_>) {
     let items = json!([{"key": "tls.crt", "path": "sub/crt"}]);
     let spec = json!({
         "containers": [reader("old", "sub/crt", "first"), reader("new", "sub/crt", "second")],
@@ -26,26 +26,29 @@ pub(crate) async fn a_pod_waits_for_its_secret_alone_and_follows_it(space: &Spac
     });
     space.pod("waiting", spec).await;
     space.pod("other", json!({"containers": [{"name": "echo", "image": IMAGE}]})).await;
-    space.when("other", "ready", is_ready).await;
+    space.wait_for_pod("other", "ready", is_ready).await;
     let says = "volume \"secret\": secret \"late\" not found";
     let waits =
         |pod: &Pod| condition(pod, "PodReadyToStartContainers").is_some_and(|(_, message)| message == says);
-    space.when("waiting", "waiting for its secret", waits).await;
+    space.wait_for_pod("waiting", "waiting for its secret", waits).await;
 
     let secrets: Api<Secret> = Api::namespaced(space.client.clone(), space.name);
     let secret = json!({"metadata": {"name": "late"}, "stringData": {"tls.crt": "first\n"}});
     secrets.create(&PostParams::default(), &serde_json::from_value(secret).unwrap()).await.unwrap();
     let ready = |pod: &Pod, which: &str| container(pod, which).is_some_and(|status| status.ready);
-    space.when("waiting", "showing the first text", |pod| ready(pod, "old") && !ready(pod, "new")).await;
+    space
+        .wait_for_pod("waiting", "showing the first text", |pod| ready(pod, "old") && !ready(pod, "new"))
+        .await;
 
     let change = json!({"stringData": {"tls.crt": "second\n"}});
     secrets.patch("late", &PatchParams::default(), &Patch::Merge(change)).await.unwrap();
-    let pod =
-        space.when("waiting", "showing the second text", |pod| ready(pod, "new") && !ready(pod, "old")).await;
+    let pod = space
+        .wait_for_pod("waiting", "showing the second text", |pod| ready(pod, "new") && !ready(pod, "old"))
+        .await;
     assert_eq!(container(&pod, "new").unwrap().restart_count, 0);
 }
 
-pub(crate) async fn every_kind_of_volume_is_there(space: &Space<'_>) {
+pub(crate) async fn every_kind_of_volume_is_there(space: &TestNamespace<'_>) {
     let maps: Api<ConfigMap> = Api::namespaced(space.client.clone(), space.name);
     let map = json!({"metadata": {"name": "map"}, "data": {"key": "value\n"}});
     maps.create(&PostParams::default(), &serde_json::from_value(map).unwrap()).await.unwrap();
@@ -74,7 +77,7 @@ pub(crate) async fn every_kind_of_volume_is_there(space: &Space<'_>) {
         ],
     });
     space.pod("volumes", spec).await;
-    space.when("volumes", "over", |pod| crate::node::space::phase(pod) == "Succeeded").await;
+    space.wait_for_pod("volumes", "over", |pod| crate::node::namespace::phase(pod) == "Succeeded").await;
     let expected = "value\n0\nvolumes\nx\nvolumes\n-----BEGIN CERTIFICATE-----\nread-only\nvalue\nvalue\n";
     assert_eq!(space.kubectl(&["logs", "volumes"]), expected);
 }

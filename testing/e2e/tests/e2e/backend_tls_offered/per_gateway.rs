@@ -17,7 +17,7 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, ServerConnection, StreamOwned, SupportedProtocolVersion};
 use serde_json::{Value, json};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const GATEWAYS: [&str; 3] = ["new", "old", "plain"];
 
 /// A request's path, and the version, cipher suite, group and ALPN protocol of its connection.
@@ -68,7 +68,8 @@ fn object(version: &str, kind: &str, name: &str, spec: &Value) -> String {
     )
 }
 
-/// Three Gateways, each with an HTTP and a TCP port. Their HTTPRoute forwards to, mirrors to and asks the one backend.
+/// Three Gateways, each with an HTTP and a TCP port. Their HTTPRoute uses one backend for forwarding, mirroring and
+/// external auth.
 struct Setup {
     ports: [[u16; 2]; 3],
     shared: String,
@@ -158,7 +159,7 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
         let [http, tcp] = setup.ports[gateway];
         assert_eq!([get(http, "/all"), get(tcp, "/tcp")], [200, 200], "{}", GATEWAYS[gateway]);
         let mut seen = BTreeMap::<Report, usize>::new();
-        (0..4).for_each(|_| *seen.entry(reports.recv_timeout(PATIENCE).unwrap()).or_default() += 1);
+        (0..4).for_each(|_| *seen.entry(reports.recv_timeout(TIMEOUT).unwrap()).or_default() += 1);
         let alpn = if gateway == 0 { without_alpn } else { "http/1.1" };
         let expected = [("/all", alpn, 2), ("/auth/all", alpn, 1), ("/tcp", "none", 1)]
             .map(|(path, alpn, count)| ((path.to_owned(), format!("{} {alpn}", used[gateway])), count));
@@ -167,7 +168,7 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
     files::replace(&file, &setup.resources([&new, &new]));
     for port in setup.ports[1] {
         wait_for("the changed settings are used", || {
-            get(port, "/") == 200 && reports.recv_timeout(PATIENCE).unwrap().1.starts_with(used[0])
+            get(port, "/") == 200 && reports.recv_timeout(TIMEOUT).unwrap().1.starts_with(used[0])
         });
     }
 }

@@ -32,7 +32,7 @@ const CASES: [(&str, u16); 27] = [
     ("/%5Cadmin", 400),
     ("/%5cadmin", 400),
     ("/\\admin", 400),
-    // Only a backend that leaves out a step reads these as /admin.
+    // Only a backend that skips a normalisation step reads these as /admin.
     ("/admin%2F..%2Fx", 400),
     ("//admin/x%2F..%2F..%2Fy", 400),
     // The same protection, none, and another one.
@@ -175,7 +175,7 @@ fn explain_names_the_variant_and_the_rule_that_protects_it() {
 
 /// The listener's service sets the header that the protected rule matches.
 #[test]
-fn variants_are_matched_on_what_the_filters_of_the_listener_leave() {
+fn variants_are_matched_after_listener_filters() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let filters = json!({ "requests": [auth("/listener/telling", "gate")] });

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::http::{Answer, Connection};
+use portcullis_e2e::http::{Response, Connection};
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::differential::expected::Expected;
@@ -14,7 +14,7 @@ use crate::differential::requests::Request;
 use crate::differential::resources::{Site, marker};
 
 /// A generous timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
@@ -30,7 +30,7 @@ impl<'s> Client<'s> {
     /// Returns once the resources of a round are served at both ports.
     pub(crate) fn of_round(ip: Ipv4Addr, site: &'s Site, round: usize) -> Client<'s> {
         let mut client = Client { ip, site, kept: HashMap::new() };
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         for request in [false, true].map(|over_tls| Request::of(&marker(round), over_tls)) {
             let served = Expected::Rule { name: "marker/0".to_owned(), may_fail: false };
             while let Some(other) = Some(client.ask(&request)).filter(|outcome| !outcome.is(&served)) {
@@ -51,16 +51,16 @@ impl<'s> Client<'s> {
     }
 
     fn connect(&self, request: &Request) -> Connection<Box<dyn Stream>> {
-        let port = if request.server_name.is_some() { self.site.tls_port } else { self.site.clear_port };
+        let port = if request.server_name.is_some() { self.site.tls_port } else { self.site.plaintext_port };
         let stream = TcpStream::connect((self.ip, port)).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         let Some(name) = request.server_name.clone() else { return Connection::over(Box::new(stream)) };
         let tls = ClientConnection::new(self.site.authority.client(&[]), name.try_into().unwrap());
         Connection::over(Box::new(StreamOwned::new(tls.unwrap(), stream)))
     }
 
-    fn ask_over(&mut self, mut connection: Connection<Box<dyn Stream>>, request: &Request) -> Option<Answer> {
+    fn ask_over(&mut self, mut connection: Connection<Box<dyn Stream>>, request: &Request) -> Option<Response> {
         connection.send(request.text().as_bytes()).ok()?;
         let answer = connection.receive(request.method).ok()?;
         if !answer.header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close")) {

@@ -25,11 +25,11 @@ pub(crate) enum Expected {
 }
 
 /// The resolved resources.
-pub(crate) struct Meaning(Arc<Model>);
+pub(crate) struct Resolved(Arc<Model>);
 
-impl Meaning {
-    pub(crate) fn of(resources: &str) -> Meaning {
-        Meaning(files::model(resources))
+impl Resolved {
+    pub(crate) fn of(resources: &str) -> Resolved {
+        Resolved(files::model(resources))
     }
 
     /// `None` if rules are matched on a different request: the one that a preflight announces, or one modified by a

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_e2e::http::Answer;
+use portcullis_e2e::http::Response;
 use serde_json::Value;
 
 use crate::differential::expected::Expected;
@@ -11,7 +11,7 @@ use crate::differential::requests::Request;
 /// Request headers that are connection-specific or random.
 const OWN: [&str; 2] = ["x-request-id", "x-forwarded-for"];
 /// Headers of responses on which the engines have to agree.
-const TOLD: [&str; 11] = [
+const COMPARED_HEADERS: [&str; 11] = [
     "x-rule",
     "www-authenticate",
     "location",
@@ -36,7 +36,7 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn of(request: &Request, answer: &Answer) -> Outcome {
+    pub(crate) fn of(request: &Request, answer: &Response) -> Outcome {
         let seen: Option<Value> = serde_json::from_slice(&answer.body).ok();
         let status = match answer.header("grpc-status") {
             Some(status) => status.parse().unwrap(),
@@ -51,7 +51,7 @@ impl Outcome {
             !(is_own_error && name.starts_with("x-")
                 || is_before_rules && name.starts_with("access-control-"))
         };
-        let told = TOLD.into_iter().filter(counts).map(|name| (name, values(answer, name)));
+        let told = COMPARED_HEADERS.into_iter().filter(counts).map(|name| (name, values(answer, name)));
         Outcome {
             status,
             told: told.filter(|(_, values)| !values.is_empty()).collect(),
@@ -82,7 +82,7 @@ fn as_grpc(status: u16) -> u16 {
 }
 
 /// The values of a header; several fields are one list.
-fn values(answer: &Answer, name: &str) -> Vec<String> {
+fn values(answer: &Response, name: &str) -> Vec<String> {
     let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
     // Envoy keeps a scheme's default port if the request has one (docs/tasks/envoy.md).

@@ -12,7 +12,7 @@ const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a
 
 /// The resources that are the same in every round.
 pub(crate) struct Site {
-    pub(crate) clear_port: u16,
+    pub(crate) plaintext_port: u16,
     pub(crate) tls_port: u16,
     pub(crate) authority: TestCa,
     /// The certificate and the authorization service.
@@ -29,7 +29,7 @@ impl Site {
         let authority = TestCa::default();
         let secret = authority.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
         let lasting = secret + &manifests::service("gate", gate::start());
-        Site { clear_port: ports::free(), tls_port: ports::free(), authority, lasting }
+        Site { plaintext_port: ports::free(), tls_port: ports::free(), authority, lasting }
     }
 
     /// A set of resources.
@@ -38,7 +38,7 @@ impl Site {
         let mut listeners = Vec::new();
         let tls = json!({ "certificateRefs": [{ "name": "all" }] });
         for alike in [
-            json!({ "protocol": "HTTP", "port": self.clear_port }),
+            json!({ "protocol": "HTTP", "port": self.plaintext_port }),
             json!({ "protocol": "HTTPS", "port": self.tls_port, "tls": tls }),
         ] {
             add_listeners(random, round, &alike, &mut listeners);

@@ -1,4 +1,5 @@
-//! One mistake in the object that holds a protection, and when a mistake excuses serving what was covered.
+//! Makes one mistake in the object that holds a protection, and decides whether that mistake legitimately removes
+//! the protection.
 
 use std::fmt;
 
@@ -16,7 +17,7 @@ pub(crate) enum Mistake {
     BadValue,
     /// A number is quoted, a text is not, a list of one lacks its dash, or an object has one.
     WrongType,
-    /// A value has nothing of what it was.
+    /// A value is replaced by something unrelated.
     Garbage,
     MisspeltField,
     UnknownField,
@@ -67,7 +68,7 @@ pub(crate) struct Corruption {
     pub(crate) text: String,
     kind: String,
     pointer: String,
-    /// What stands there now.
+    /// The new value.
     written: String,
     is_regex: bool,
 }
@@ -108,7 +109,7 @@ impl Corruption {
             |scope: &str| scope.split('/').zip(&steps).all(|(one, other)| one == "*" || one == *other);
         let in_scope = SCOPE.iter().any(|scope| meets(scope) && scope.split('/').count() <= steps.len());
         let holds_scope = SCOPE.iter().any(|scope| meets(scope));
-        // A typo in a target's kind or group is plain to see, and must not turn the policy away.
+        // A typo in a target's kind or group is detectable, and must not detach the policy.
         let is_name = !self.pointer.contains("/target") || !matches!(steps.last(), Some(&"kind" | &"group"));
         let is_lost = matches!(self.mistake, Mistake::MissingField | Mistake::Garbage);
         match self.mistake {
@@ -150,7 +151,7 @@ fn pointers(value: &Value, at: &str) -> Vec<String> {
     children.into_iter().flat_map(below).collect()
 }
 
-/// Makes a mistake at a place, and says what stands there then; none if it cannot be made there.
+/// Makes a mistake at a pointer and returns the new value. `None` if that mistake does not apply there.
 fn corrupt(
     document: &mut Value,
     pointer: &str,

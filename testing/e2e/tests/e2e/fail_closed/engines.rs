@@ -21,7 +21,7 @@ use crate::fail_closed::world::{Guard, Probe, Site, World};
 /// Seeds that each engine is given.
 const SAMPLE: u64 = 40;
 
-/// A process that follows a folder. Its own Gateway `web` tells which version of the files is served.
+/// A process that watches a directory. Its Gateway `web` shows which version of the files is served.
 pub(crate) struct Running {
     pub(crate) site: Site,
     folder: TempDir,
@@ -61,7 +61,7 @@ impl Running {
         files::replace(&self.folder.path().join(name), text);
     }
 
-    pub(crate) fn send(&self, probe: &Probe) -> io::Result<portcullis_e2e::http::Answer> {
+    pub(crate) fn send(&self, probe: &Probe) -> io::Result<portcullis_e2e::http::Response> {
         let stream = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, probe.port)))?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;
         let request = format!("GET {} HTTP/1.1\r\nHost: {}\r\nx-team: a\r\n\r\n", probe.path, probe.host);
@@ -84,7 +84,7 @@ impl Running {
     fn add(&mut self, world: &World, text: &str, what: &str) {
         self.serve(text);
         let resolution = Resolution::of(text);
-        // An engine takes each port in its own time.
+        // An engine updates each port separately.
         for probe in
             [&world.open, &world.covered, &Probe { host: "www.test", path: "/", ..world.covered.clone() }]
         {
@@ -101,13 +101,13 @@ impl Running {
 fn exchange<S: io::Read + io::Write>(
     mut connection: Connection<S>,
     request: &str,
-) -> io::Result<portcullis_e2e::http::Answer> {
+) -> io::Result<portcullis_e2e::http::Response> {
     connection.send(request.as_bytes())?;
     connection.receive("GET")
 }
 
-/// Half of the corruptions come as new objects, half as edits of good ones. The backend speaks plaintext, so floors for
-/// backends are left to the model and to `backend_tls_offered`.
+/// Half of the corruptions are new objects, half are edits of valid ones. The backend is plaintext, so minimum
+/// backend TLS versions are left to the model test and to `backend_tls_offered`.
 fn sample(envoy: Option<&Path>) {
     let mut running = Running::start(envoy);
     for seed in 0..SAMPLE {

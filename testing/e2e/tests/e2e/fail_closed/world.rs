@@ -274,7 +274,7 @@ impl World {
         self.add_policy(GATEWAY_API, "BackendTLSPolicy", &spec, &[CA]);
     }
 
-    /// The floor stands in an EnvoyProxy beside other settings; the class or the Gateway refers to it.
+    /// The minimum TLS version is in an EnvoyProxy with other settings, which the class or the Gateway refers to.
     fn add_backend_floor(&mut self, rng: &mut Rng) {
         self.covered.needs_backend_floor = true;
         let sinks = json!([{"type": "File", "file": {"path": "/dev/null"}}]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_e2e::Told;
+use portcullis_e2e::CollectedRequest;
 
 /// A message, or any other value as its bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub(crate) struct Message(Vec<u8>);
 
 impl Message {
     /// That of a call; an empty one while it has not come whole.
-    pub(crate) fn of(call: &Told) -> Message {
+    pub(crate) fn of(call: &CollectedRequest) -> Message {
         let whole = call.body.split_first_chunk::<5>();
         let whole =
             whole.filter(|([_, length @ ..], rest)| u32::from_be_bytes(*length) as usize == rest.len());

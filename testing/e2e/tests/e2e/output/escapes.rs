@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::output::process::{Process, access_log, get};
 
-/// As YAML writes it in double quotes, and what that means.
+/// A string as written in double-quoted YAML, and its value.
 const WRITTEN: &str = r"\e[31mX\e]0;title\a\x7f\x9b\u202e\u2066\u2028\r\nerror: forged";
 const MEANT: &str = "\u{1b}[31mX\u{1b}]0;title\u{7}\u{7f}\u{9b}\u{202e}\u{2066}\u{2028}\r\nerror: forged";
 

@@ -8,7 +8,7 @@ use portcullis_testkit::wait_for;
 
 use crate::output::process::{Process, get, local};
 
-/// The lines about failures, without their times, of a process that is ended for it.
+/// Stops the process and returns its failure log lines, without timestamps.
 fn failures(mut process: Process) -> Vec<String> {
     process.terminate();
     let log = process.read("stderr");

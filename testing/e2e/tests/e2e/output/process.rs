@@ -89,13 +89,13 @@ impl Drop for Process {
 }
 
 /// The response to a request with these header lines, on a connection of its own.
-pub(crate) fn get(port: u16, path: &str, headers: &str) -> http::Answer {
+pub(crate) fn get(port: u16, path: &str, headers: &str) -> http::Response {
     let mut connection = http::Connection::open(local(port)).unwrap();
     connection.send(format!("GET {path} HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n").as_bytes()).unwrap();
     connection.receive("GET").unwrap()
 }
 
-/// What an EnvoyProxy says of one access log.
+/// EnvoyProxy settings for one access log.
 pub(crate) fn access_log(format: &str, path: &str) -> String {
     let sink = format!("{{type: File, file: {{path: {path}}}}}");
     format!("{{telemetry: {{accessLog: {{settings: [{{format: {format}, sinks: [{sink}]}}]}}}}}}")

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc::UnboundedReceiver, watch};
 use tokio::time::timeout;
 
 /// A generous timeout.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running controller.
 pub(crate) struct Controller {
@@ -87,7 +87,7 @@ impl Controller {
                 }
             }
         };
-        self.runtime.block_on(async { timeout(PATIENCE, heard).await }).expect("it is said within a minute")
+        self.runtime.block_on(async { timeout(TIMEOUT, heard).await }).expect("it is said within a minute")
     }
 
     /// Stops the controller abruptly.

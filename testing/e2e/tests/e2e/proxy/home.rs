@@ -13,14 +13,14 @@ use tempfile::TempDir;
 use crate::proxy::FLEET;
 
 /// Its certificates, its state and its log.
-pub(crate) struct Home {
+pub(crate) struct ProxyFiles {
     folder: TempDir,
 }
 
-impl Home {
+impl ProxyFiles {
     /// The files for a proxy of this fleet.
-    pub(crate) fn of(authority: &Authority, fleet: &str) -> Home {
-        let home = Home { folder: tempfile::tempdir().unwrap() };
+    pub(crate) fn of(authority: &Authority, fleet: &str) -> ProxyFiles {
+        let home = ProxyFiles { folder: tempfile::tempdir().unwrap() };
         fs::create_dir(home.certificates()).unwrap();
         home.certify(&authority.for_fleet(fleet, None, SystemTime::now()).unwrap());
         home

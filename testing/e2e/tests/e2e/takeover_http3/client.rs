@@ -15,7 +15,7 @@ use quinn::crypto::rustls::QuicClientConfig;
 use tokio::runtime::Runtime;
 
 /// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The server name.
 pub(crate) const HOST: &str = "edge.test";
@@ -38,20 +38,20 @@ struct Connected {
 }
 
 /// Why a request has no response.
-pub(crate) enum Unanswered {
+pub(crate) enum RequestError {
     /// It was not processed, and may be resent on another connection.
-    Left,
+    Retryable,
     Failed(String),
 }
 
-impl From<StreamError> for Unanswered {
-    fn from(error: StreamError) -> Unanswered {
+impl From<StreamError> for RequestError {
+    fn from(error: StreamError) -> RequestError {
         match error {
-            StreamError::RemoteClosing { .. } => Unanswered::Left,
+            StreamError::RemoteClosing { .. } => RequestError::Retryable,
             StreamError::RemoteTerminate { code, .. } if code == Code::H3_REQUEST_REJECTED => {
-                Unanswered::Left
+                RequestError::Retryable
             }
-            other => Unanswered::Failed(format!("{other:?}")),
+            other => RequestError::Failed(format!("{other:?}")),
         }
     }
 }
@@ -61,7 +61,7 @@ impl Client {
         let tls = QuicClientConfig::try_from(authority.client(&[b"h3"])).unwrap();
         let mut config = quinn::ClientConfig::new(Arc::new(tls));
         let mut transport = quinn::TransportConfig::default();
-        transport.max_idle_timeout(Some(PATIENCE.try_into().unwrap()));
+        transport.max_idle_timeout(Some(TIMEOUT.try_into().unwrap()));
         transport.keep_alive_interval(Some(Duration::from_millis(50)));
         config.transport_config(Arc::new(transport));
         // Connections live on between requests.
@@ -82,7 +82,7 @@ impl Client {
             tokio::spawn(async move { poll_fn(|cx| driver.poll_close(cx)).await });
             Ok::<_, String>(Connected { endpoint, requests })
         };
-        let connected = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, connecting).await });
+        let connected = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, connecting).await });
         self.connected = Some(connected.map_err(|_| "connecting takes too long")??);
         Ok(())
     }
@@ -98,8 +98,8 @@ impl Client {
             match self.runtime.block_on(connected.requests.send_request(request.unwrap())).map_err(Into::into)
             {
                 Ok(stream) => return Ok(stream),
-                Err(Unanswered::Left) => self.forget(),
-                Err(Unanswered::Failed(error)) => return Err(format!("asking: {error}")),
+                Err(RequestError::Retryable) => self.forget(),
+                Err(RequestError::Failed(error)) => return Err(format!("asking: {error}")),
             }
         }
     }
@@ -109,21 +109,21 @@ impl Client {
     }
 
     /// The status of the response, once the request is whole.
-    pub(crate) fn finish(&self, stream: &mut Stream) -> Result<u16, Unanswered> {
+    pub(crate) fn finish(&self, stream: &mut Stream) -> Result<u16, RequestError> {
         self.runtime.block_on(async {
             let answered = async {
                 stream.finish().await?;
                 Ok(stream.recv_response().await?.status().as_u16())
             };
-            let late = |_| Err(Unanswered::Failed("an answer takes too long".to_owned()));
-            tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(late)
+            let late = |_| Err(RequestError::Failed("an answer takes too long".to_owned()));
+            tokio::time::timeout(TIMEOUT, answered).await.unwrap_or_else(late)
         })
     }
 
     /// The next part of the response's body; none where it ends.
     pub(crate) fn receive(&self, stream: &mut Stream) -> Result<Option<Vec<u8>>, String> {
         self.runtime.block_on(async {
-            let part = tokio::time::timeout(PATIENCE, stream.recv_data()).await;
+            let part = tokio::time::timeout(TIMEOUT, stream.recv_data()).await;
             let part =
                 part.map_err(|_| "a body takes too long")?.map_err(|error| format!("body: {error:?}"))?;
             Ok(part.map(|mut part| part.copy_to_bytes(part.remaining()).to_vec()))
@@ -145,8 +145,8 @@ impl Client {
             let mut stream = self.begin("GET", path)?;
             match self.finish(&mut stream) {
                 Ok(status) => return Ok((status, self.rest(&mut stream)?)),
-                Err(Unanswered::Left) => self.forget(),
-                Err(Unanswered::Failed(error)) => return Err(format!("answer: {error}")),
+                Err(RequestError::Retryable) => self.forget(),
+                Err(RequestError::Failed(error)) => return Err(format!("answer: {error}")),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Clients that only want to be served.
+//! Well-behaved clients whose latency is measured.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use portcullis_e2e::http::Connection;
 
-/// How many there are, and how long each thinks between a response and its next request.
+/// The number of clients, and each one's pause between a response and the next request.
 const CLIENTS: usize = 4;
-const THOUGHT: Duration = Duration::from_millis(2);
+const THINK_TIME: Duration = Duration::from_millis(2);
 
-/// Clients that ask, and note how long each response takes.
+/// Clients that send requests and record each latency.
 pub(crate) struct Bystanders {
     over: Arc<AtomicBool>,
     clients: Vec<JoinHandle<Vec<Duration>>>,
@@ -28,7 +28,7 @@ impl Bystanders {
         Bystanders { clients: clients.collect(), over }
     }
 
-    /// What 99 of 100 requests waited at most.
+    /// Stops the clients and returns the p99 latency.
     pub(crate) fn end(self) -> Duration {
         self.over.store(true, Ordering::Relaxed);
         let mut waits: Vec<Duration> = self
@@ -49,7 +49,7 @@ fn ask(address: SocketAddr, over: &AtomicBool) -> Vec<Duration> {
         let answer = connection.get("web.test", "/").expect("honest clients are answered");
         waits.push(asked.elapsed());
         assert_eq!((answer.status, answer.text().as_str()), (200, "short"));
-        thread::sleep(THOUGHT);
+        thread::sleep(THINK_TIME);
     }
     waits
 }

@@ -1,4 +1,4 @@
-//! Attacks of HTTP/2 by many frames, or by few that mean much.
+//! HTTP/2 frame floods and amplification attacks.
 
 use crate::attacks::frames::{
     CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE,
@@ -7,11 +7,11 @@ use crate::attacks::frames::{
 use crate::attacks::judge;
 use crate::attacks::load::Client;
 
-/// Connections, and frames or requests a second.
+/// The number of connections, and the total frames or requests per second.
 const CONNECTIONS: usize = 4;
 const RATE: usize = 4000;
 
-/// The stream of a connection's request of this number.
+/// The stream ID of a connection's nth request.
 fn stream(number: u32) -> u32 {
     2 * number + 1
 }
@@ -24,7 +24,7 @@ fn get(number: u32) -> Vec<u8> {
     frame(HEADERS, END_STREAM | END_HEADERS, stream(number), &request("GET", "/"))
 }
 
-/// Requests, one an action.
+/// A harmless client that sends one request per action.
 fn requests() -> Client {
     client(&[], get)
 }
@@ -45,7 +45,7 @@ fn rapid_reset() {
     judge("rapid reset", attack, requests, CONNECTIONS, RATE);
 }
 
-/// CVE-2025-8671: a window that is too large has the server reset.
+/// CVE-2025-8671: a window overflow makes the server reset the stream.
 #[test]
 fn made_you_reset() {
     let attack = || {
@@ -73,14 +73,14 @@ fn settings_and_pings() {
     judge("PING flood", || client(&[], |_| frame(PING, 0, 0, &[7; 8])), requests, CONNECTIONS, RATE);
 }
 
-/// The same from one who does not read the acknowledgements.
+/// A PING flood from a client that does not read the acknowledgements.
 #[test]
 fn unread_acknowledgements() {
     let attack = || Client { reads: false, ..client(&[], |_| frame(PING, 0, 0, &[7; 8])) };
     judge("PING flood, unread", attack, requests, CONNECTIONS, RATE);
 }
 
-/// CVE-2019-9518: frames of a body that bring nothing.
+/// CVE-2019-9518: empty DATA frames.
 #[test]
 fn empty_data() {
     let attack = || client(&post(), |_| frame(DATA, 0, 1, &[]));

@@ -1,4 +1,4 @@
-//! Frames of HTTP/2 by hand (RFC 9113 §4.1, §6).
+//! Builds raw HTTP/2 frames (RFC 9113 §4.1, §6).
 
 pub(crate) const DATA: u8 = 0;
 pub(crate) const HEADERS: u8 = 1;
@@ -29,7 +29,7 @@ pub(crate) fn request(method: &str, path: &str) -> Vec<u8> {
     block
 }
 
-/// A field that is not indexed, its name by its place in the static table (RFC 7541 §6.2.2).
+/// A literal field without indexing, whose name is an index into the static table (RFC 7541 §6.2.2).
 fn literal(name: u8, value: &str) -> Vec<u8> {
     [&[name, u8::try_from(value.len()).unwrap()], value.as_bytes()].concat()
 }

@@ -1,4 +1,4 @@
-//! Connections that do something at a pace.
+//! A load generator: connections that act at a fixed rate.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -7,37 +7,38 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// How often what is due is sent.
+/// The interval at which due actions are sent.
 const TICK: Duration = Duration::from_millis(10);
 
-/// What a connection does.
+/// The behaviour of one connection.
 pub(crate) struct Client {
     /// Sent first.
     pub(crate) opening: Vec<u8>,
-    /// The action of a number, which counts up on each connection.
+    /// Returns the bytes of the connection's nth action.
     pub(crate) action: Box<dyn FnMut(u32) -> Vec<u8> + Send>,
-    /// Whether it reads what it is sent.
+    /// Whether it reads the server's output.
     pub(crate) reads: bool,
 }
 
-/// A load of this many connections and actions a second, all of them together.
+/// A number of connections, and their total actions per second.
 pub(crate) struct Load {
     pub(crate) client: fn() -> Client,
     pub(crate) connections: usize,
     pub(crate) rate: usize,
 }
 
-/// A load in flight.
+/// A load under way.
 pub(crate) struct Running {
     over: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl Load {
-    /// Has all connections act from one thread, so that the load takes little of what it measures.
+    /// Drives all connections from one thread, so that the generator uses little CPU.
     pub(crate) fn start(&self, address: SocketAddr) -> Running {
         let over = Arc::new(AtomicBool::new(false));
-        let mut clients: Vec<Acting> = (0..self.connections).map(|_| Acting::new((self.client)())).collect();
+        let mut clients: Vec<LoadConnection> =
+            (0..self.connections).map(|_| LoadConnection::new((self.client)())).collect();
         let rate = self.rate;
         let told = Arc::clone(&over);
         let thread = thread::spawn(move || {
@@ -46,12 +47,12 @@ impl Load {
                 let due = usize::try_from(start.elapsed().as_millis()).unwrap() * rate / 1000;
                 while done < due {
                     let place = done % clients.len();
-                    // Each has its share of the tick at once, or a wide load would be all system calls.
+                    // Batch each connection's actions for the tick, to limit system calls.
                     let share = ((due - done) / clients.len()).max(1);
                     clients[place].act(address, share);
                     done += share;
                 }
-                clients.iter_mut().for_each(Acting::read);
+                clients.iter_mut().for_each(LoadConnection::read);
                 thread::sleep(TICK);
             }
         });
@@ -66,18 +67,18 @@ impl Running {
     }
 }
 
-/// A connection, opened when there is something to do, and again after the other side has ended it.
-struct Acting {
+/// A connection that is opened on demand, and reopened after the server closes it.
+struct LoadConnection {
     client: Client,
     stream: Option<TcpStream>,
     number: u32,
-    /// What the other side has not taken yet.
+    /// The bytes not yet written.
     rest: Vec<u8>,
 }
 
-impl Acting {
-    fn new(client: Client) -> Acting {
-        Acting { client, stream: None, number: 0, rest: Vec::new() }
+impl LoadConnection {
+    fn new(client: Client) -> LoadConnection {
+        LoadConnection { client, stream: None, number: 0, rest: Vec::new() }
     }
 
     fn act(&mut self, address: SocketAddr, actions: usize) {
@@ -86,7 +87,7 @@ impl Acting {
             stream.set_nonblocking(true).unwrap();
             (self.stream, self.number, self.rest) = (Some(stream), 0, self.client.opening.clone());
         }
-        // Who does not take what was sent is sent no more: the pace is the load's, and not the memory of this process.
+        // Stop generating while the server is not reading, so that this buffer stays bounded.
         if self.rest.len() < 1 << 16 {
             for _ in 0..actions {
                 self.rest.extend((self.client.action)(self.number));

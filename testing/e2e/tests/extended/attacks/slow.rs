@@ -1,4 +1,4 @@
-//! Clients that hold what they take: heads and bodies that never end, answers that nobody reads.
+//! Slow clients: heads and bodies that never end, and responses that are never read.
 
 use crate::attacks::frames::{
     END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, WINDOW_UPDATE, frame, request,
@@ -6,7 +6,7 @@ use crate::attacks::frames::{
 use crate::attacks::judge;
 use crate::attacks::load::Client;
 
-/// Connections, and bytes or requests a second, of all of them together.
+/// The number of connections, and their total bytes or requests per second.
 const CONNECTIONS: usize = 300;
 const RATE: usize = 600;
 
@@ -14,12 +14,12 @@ fn client(opening: &[u8], reads: bool, action: impl FnMut(u32) -> Vec<u8> + Send
     Client { opening: opening.to_vec(), action: Box::new(action), reads }
 }
 
-/// Requests, one an action, by HTTP/1.1 and without haste.
+/// A harmless client that sends one HTTP/1.1 request per action.
 fn requests() -> Client {
     client(b"", true, |_| b"GET / HTTP/1.1\r\nHost: a\r\n\r\n".to_vec())
 }
 
-/// Slowloris: a byte of a head now and then.
+/// Slowloris: the request head is sent one byte at a time.
 #[test]
 fn heads() {
     let attack = || client(b"GET / HTTP/1.1\r\nHost: a\r\nX: ", true, |_| b"x".to_vec());
@@ -35,15 +35,15 @@ fn bodies() {
     judge("slow bodies", attack, requests, CONNECTIONS, RATE);
 }
 
-/// Answers of a quarter of a megabyte that nobody reads, asked for once a connection.
+/// Each connection requests a 256 KiB response and never reads it.
 #[test]
 fn readers() {
     let attack = || client(b"GET /long HTTP/1.1\r\nHost: a\r\n\r\n", false, |_| Vec::new());
     judge("slow readers", attack, requests, CONNECTIONS, RATE);
 }
 
-/// The same by HTTP/2: a hundred streams a connection, whose windows stay closed (RFC 9113 §6.9.2). Harmless is who
-/// asks for as much and reads it.
+/// The same over HTTP/2: 100 streams per connection whose windows stay closed (RFC 9113 §6.9.2). The harmless
+/// client requests as much and reads it.
 #[test]
 fn windows() {
     fn asking(window: u32, connection: &[u8]) -> Client {

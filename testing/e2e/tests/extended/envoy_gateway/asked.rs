@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use portcullis_e2e::TestCa;
-use portcullis_e2e::http::{self, Answer, Connection};
+use portcullis_e2e::http::{self, Response, Connection};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
@@ -66,13 +66,13 @@ fn at(port: u16, offset: u16) -> SocketAddr {
 }
 
 /// An echo backend reports the Service that it replaces.
-fn stood_in(answer: &std::io::Result<Answer>, service: &str) -> Option<String> {
-    let echoed = |answer: &Answer| serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
+fn stood_in(answer: &std::io::Result<Response>, service: &str) -> Option<String> {
+    let echoed = |answer: &Response| serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
     let is_right = answer.as_ref().is_ok_and(|answer| echoed(answer)["service"] == *service);
     (!is_right).then(|| format!("{service} does not answer: {answer:?}"))
 }
 
-fn call(address: SocketAddr, host: &str) -> std::io::Result<Answer> {
+fn call(address: SocketAddr, host: &str) -> std::io::Result<Response> {
     let mut connection = Connection::open(address)?;
     let headers = "Content-Type: application/grpc\r\nTE: trailers\r\nContent-Length: 0";
     connection

@@ -14,7 +14,7 @@ use rustls::{ClientConfig, RootCertStore};
 use super::*;
 
 /// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[test]
 fn client_certificates_are_asked_for() {
@@ -45,7 +45,7 @@ fn client_certificates(engine: &[String]) {
 /// The response status for a client with this certificate.
 fn get(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let asked = async { tokio::time::timeout(PATIENCE, answer(world, shown)).await };
+    let asked = async { tokio::time::timeout(TIMEOUT, answer(world, shown)).await };
     runtime.block_on(asked).map_err(|_| "it takes too long".to_owned())?
 }
 

@@ -52,7 +52,7 @@ pub(crate) struct Load {
     thread: JoinHandle<()>,
 }
 
-struct Answer {
+struct Response {
     status: u16,
     route: Option<usize>,
     endpoint: Option<usize>,
@@ -138,7 +138,7 @@ impl Shared {
         }
     }
 
-    fn check(&self, answer: &Answer, asked: Instant) {
+    fn check(&self, answer: &Response, asked: Instant) {
         let answered = Instant::now();
         let route = |version: usize| answer.route == Some(version);
         let endpoint = |version: usize| answer.endpoint == Some(version % BACKENDS);
@@ -176,7 +176,7 @@ async fn http1(address: SocketAddr, shared: &Shared, opened: &std::sync::mpsc::S
     Ok(())
 }
 
-async fn read_answer(stream: &mut TcpStream) -> io::Result<Answer> {
+async fn read_answer(stream: &mut TcpStream) -> io::Result<Response> {
     let mut text = Vec::new();
     loop {
         if stream.read_buf(&mut text).await? == 0 {
@@ -190,7 +190,7 @@ async fn read_answer(stream: &mut TcpStream) -> io::Result<Answer> {
         };
         let length: usize = value("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
         if body.len() >= length {
-            return Ok(Answer {
+            return Ok(Response {
                 status: head.get(9..12).and_then(|code| code.parse().ok()).unwrap_or(0),
                 route: value("x-route").and_then(|version| version.parse().ok()),
                 endpoint: body.parse().ok(),
@@ -225,7 +225,7 @@ async fn http2(
     Ok(())
 }
 
-async fn ask_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Answer, h2::Error> {
+async fn ask_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Response, h2::Error> {
     let request = http::Request::get(format!("https://{HOST}/")).body(()).expect("it is a request");
     let (answer, _) = client.send_request(request, true)?;
     let answer = answer.await?;
@@ -237,7 +237,7 @@ async fn ask_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Answer
         text.extend_from_slice(&part);
     }
     let number = |bytes: &[u8]| std::str::from_utf8(bytes).ok()?.parse().ok();
-    Ok(Answer {
+    Ok(Response {
         status: head.status.as_u16(),
         route: head.headers.get("x-route").and_then(|value| number(value.as_bytes())),
         endpoint: number(&text),

@@ -177,7 +177,7 @@ impl World {
         renamed.elapsed()
     }
 
-    fn until(&mut self, what: &str, served: impl Fn(&portcullis_e2e::http::Answer) -> bool) {
+    fn until(&mut self, what: &str, served: impl Fn(&portcullis_e2e::http::Response) -> bool) {
         let end = patience();
         let probe = self.probe.as_mut().unwrap();
         while !served(&probe.get(HOST, "/").unwrap()) {

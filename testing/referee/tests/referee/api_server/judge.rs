@@ -1,4 +1,4 @@
-//! Asking an API server what it would say.
+//! Gets verdicts from an API server through dry runs.
 
 use std::{
     cell::RefCell,
@@ -11,75 +11,75 @@ use kube::Client;
 use portcullis_referee::{Cause, Verdict, crd::Version};
 use serde_json::{Value, json};
 
-use crate::api_server::questions::{Answer, Question, ask, key};
+use crate::api_server::questions::{ApiRequest, Response, ask, key};
 
-/// How many questions are asked at once: enough to keep two cores busy.
-const AT_ONCE: usize = 4;
+/// The number of concurrent requests, enough to keep two cores busy.
+const CONCURRENCY: usize = 4;
 
 /// An API server that has one small object of every kind.
 pub(crate) struct ApiServer {
     client: Client,
     /// The objects, by apiVersion and kind, as they are read in that version.
     stored: BTreeMap<(String, String), Value>,
-    /// What was asked before, and the verdict.
-    known: RefCell<HashMap<Question, Verdict>>,
+    /// The verdicts of earlier requests.
+    known: RefCell<HashMap<ApiRequest, Verdict>>,
 }
 
 impl ApiServer {
-    /// Stores an object of every kind, whose status can then be replaced in dry runs. Small ones, since each time
-    /// all rules over their specs are evaluated.
+    /// Stores an object of every kind, whose status can then be replaced in dry runs. They are small, because each
+    /// dry run evaluates all rules on the spec.
     pub(crate) async fn begin(client: Client, versions: &[Version], small: &[Value]) -> Self {
         let mut stored = BTreeMap::new();
         for version in versions {
             let object = of_version(version, small);
-            let made = ask(&client, &Question::create(&object)).await;
+            let made = ask(&client, &ApiRequest::create(&object)).await;
             let is_there = [StatusCode::CREATED, StatusCode::CONFLICT].contains(&made.status);
             assert!(is_there, "{}", made.body);
-            stored.insert(key(&object), ask(&client, &Question::read(&object)).await.body);
+            stored.insert(key(&object), ask(&client, &ApiRequest::read(&object)).await.body);
         }
         Self { client, stored, known: RefCell::default() }
     }
 
-    /// What it says to each object: to its creation, or, if it has a status, to that status on the stored one.
+    /// The verdict on each object: on its creation or, if it has a status, on that status for the stored object.
     pub(crate) async fn judge(&self, objects: impl Iterator<Item = &Value>) -> Vec<Verdict> {
-        let asked: Vec<_> = objects.map(|object| (object, self.question(object))).collect();
-        let distinct: HashSet<_> = asked.iter().map(|(_, question)| question).collect();
-        let news = distinct.into_iter().filter(|question| !self.known.borrow().contains_key(question));
-        let answers = news.map(async |question| {
-            let verdict = verdict(ask(&self.client, question).await);
-            self.known.borrow_mut().insert(question.clone(), verdict);
+        let asked: Vec<_> = objects.map(|object| (object, self.api_request(object))).collect();
+        let distinct: HashSet<_> = asked.iter().map(|(_, api_request)| api_request).collect();
+        let news = distinct.into_iter().filter(|api_request| !self.known.borrow().contains_key(api_request));
+        let answers = news.map(async |api_request| {
+            let verdict = verdict(ask(&self.client, api_request).await);
+            self.known.borrow_mut().insert(api_request.clone(), verdict);
         });
-        stream::iter(answers.collect::<Vec<_>>()).buffer_unordered(AT_ONCE).collect::<()>().await;
-        asked.into_iter().map(|(object, question)| self.known_of(object, &question)).collect()
+        stream::iter(answers.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect::<()>().await;
+        asked.into_iter().map(|(object, api_request)| self.known_of(object, &api_request)).collect()
     }
 
-    /// How many questions it has answered.
+    /// The number of distinct requests sent.
     pub(crate) fn asked(&self) -> usize {
         self.known.borrow().len()
     }
 
-    fn question(&self, object: &Value) -> Question {
-        let Some(status) = object.get("status") else { return Question::try_to_create(object) };
+    fn api_request(&self, object: &Value) -> ApiRequest {
+        let Some(status) = object.get("status") else { return ApiRequest::try_to_create(object) };
         let mut with_status = self.stored[&key(object)].clone();
         with_status["status"] = status.clone();
-        Question::try_to_replace(&with_status, "/status")
+        ApiRequest::try_to_replace(&with_status, "/status")
     }
 
-    fn known_of(&self, object: &Value, question: &Question) -> Verdict {
-        let mut verdict = self.known.borrow()[question].clone();
+    fn known_of(&self, object: &Value, api_request: &ApiRequest) -> Verdict {
+        let mut verdict = self.known.borrow()[api_request].clone();
         verdict.defaulted["metadata"] = object["metadata"].clone();
         if object.get("status").is_none() {
-            // A dry run of a creation shows no defaults of the status, for it drops the status.
+            // A dry-run creation drops the status, so it shows no status defaults.
             verdict.defaulted["status"] = self.stored[&key(object)]["status"].clone();
         }
         verdict
     }
 
-    /// The fields for which it refuses to put an object's spec into the stored one.
+    /// The fields that are rejected when the stored object's spec is replaced with this one.
     pub(crate) async fn replace(&self, object: &Value) -> Vec<String> {
         let mut replaced = self.stored[&key(object)].clone();
         replaced["spec"] = object["spec"].clone();
-        let answer = ask(&self.client, &Question::try_to_replace(&replaced, "")).await;
+        let answer = ask(&self.client, &ApiRequest::try_to_replace(&replaced, "")).await;
         verdict(answer).causes.into_iter().map(|cause| cause.path).collect()
     }
 }
@@ -91,7 +91,7 @@ pub(crate) fn of_version(version: &Version, objects: &[Value]) -> Value {
     object
 }
 
-fn verdict(answer: Answer) -> Verdict {
+fn verdict(answer: Response) -> Verdict {
     let allowed = answer.status.is_success();
     let causes = match answer.status {
         _ if allowed => Vec::new(),
@@ -109,7 +109,7 @@ fn verdict(answer: Answer) -> Verdict {
     Verdict { allowed, causes, defaulted, unknown_fields: answer.unknown.into_iter().collect() }
 }
 
-/// Whether it says only that, after a refusal, rules were not looked at.
+/// Whether a cause only says that some rules were skipped after an error.
 fn is_remark(told: &Value) -> bool {
     told["message"].as_str().is_some_and(|message| message.contains("some validation rules were not checked"))
 }
@@ -126,7 +126,7 @@ fn cause(told: &Value) -> Cause {
     Cause { path, kind: text("reason"), message: text("message") }
 }
 
-/// Of integer formats and of oneOf the message alone names the field, below what is validated.
+/// For integer formats and oneOf, only the message names the field, relative to the validated object.
 fn named_in(message: &str) -> String {
     let detail = message.rsplit(": ").next().unwrap_or_default();
     let of_one_of = || detail.strip_prefix('"')?.split_once("\" must validate ").map(|(path, _)| path);

@@ -1,4 +1,4 @@
-//! Requests to an API server that store nothing, and its answers.
+//! Requests to an API server, mostly dry runs, and its responses.
 
 use std::collections::BTreeSet;
 
@@ -11,59 +11,59 @@ use kube::{
 };
 use serde_json::Value;
 
-/// Nothing is stored, and what is unknown is named in warnings while all else is still judged.
+/// Stores nothing, and reports unknown fields as warnings while still validating the rest.
 const DRY_RUN: &str = "dryRun=All&fieldValidation=Warn";
 
 /// A request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Question {
+pub(crate) struct ApiRequest {
     method: Method,
     path: String,
     /// The object, as JSON.
     object: String,
 }
 
-/// An answer.
-pub(crate) struct Answer {
+/// A response.
+pub(crate) struct Response {
     pub(crate) status: StatusCode,
     pub(crate) body: Value,
-    /// The paths of what is unknown.
+    /// The paths of unknown fields.
     pub(crate) unknown: BTreeSet<String>,
 }
 
-impl Question {
-    /// To create the object.
+impl ApiRequest {
+    /// Creates the object.
     pub(crate) fn create(object: &Value) -> Self {
         Self { method: Method::POST, path: collection(object), object: object.to_string() }
     }
 
-    /// To read the object.
+    /// Reads the object.
     pub(crate) fn read(object: &Value) -> Self {
         Self { method: Method::GET, path: member(object), object: String::new() }
     }
 
-    /// What would be said to the creation of the object.
+    /// A dry run of creating the object.
     pub(crate) fn try_to_create(object: &Value) -> Self {
         Self { path: format!("{}?{DRY_RUN}", collection(object)), ..Self::create(object) }
     }
 
-    /// What would be said to a stored object's replacement, or to that of its subresource.
+    /// A dry run of replacing a stored object or its subresource.
     pub(crate) fn try_to_replace(object: &Value, part: &str) -> Self {
         let path = format!("{}{part}?{DRY_RUN}", member(object));
         Self { method: Method::PUT, path, object: object.to_string() }
     }
 }
 
-/// Asks.
-pub(crate) async fn ask(client: &Client, question: &Question) -> Answer {
-    let Question { method, path, object } = question;
+/// Sends a request.
+pub(crate) async fn ask(client: &Client, api_request: &ApiRequest) -> Response {
+    let ApiRequest { method, path, object } = api_request;
     let request = Request::builder().method(method).uri(path).header("content-type", "application/json");
     let body = Body::from(object.clone().into_bytes());
     let answer = client.send(request.body(body).unwrap()).await.unwrap();
     let (head, body) = answer.into_parts();
     let bytes = body.collect().await.unwrap().to_bytes();
     let body = serde_json::from_slice(&bytes).unwrap();
-    Answer { status: head.status, body, unknown: unknown_fields(&head.headers) }
+    Response { status: head.status, body, unknown: unknown_fields(&head.headers) }
 }
 
 /// An object's apiVersion and kind.

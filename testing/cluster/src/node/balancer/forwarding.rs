@@ -1,4 +1,4 @@
-//! Passing on, connection by connection and datagram by datagram.
+//! Forwards TCP connections and UDP datagrams.
 
 use std::{
     collections::HashMap,
@@ -16,37 +16,37 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::fronts::{Front, Transport};
+use super::frontends::{Frontend, Transport};
 
-/// How long a client of a UDP port may be silent before its session is forgotten.
+/// The idle timeout of a UDP session.
 const IDLE: Duration = Duration::from_secs(30);
-/// How long to wait before an address that cannot be bound is tried again.
+/// The delay before retrying a failed bind.
 const RETRY: Duration = Duration::from_millis(200);
 
 type Endpoints = watch::Receiver<Arc<[SocketAddr]>>;
 
-/// Listens for as long as it is polled. Connections that are under way end with it.
-pub(super) async fn pass(front: Front, endpoints: Endpoints) {
+/// Listens until dropped, which also closes open connections.
+pub(super) async fn forward(frontend: Frontend, endpoints: Endpoints) {
     loop {
-        let ended = match front.transport {
-            Transport::Tcp => streams(front, &endpoints).await,
-            Transport::Udp => datagrams(front, &endpoints).await,
+        let ended = match frontend.transport {
+            Transport::Tcp => streams(frontend, &endpoints).await,
+            Transport::Udp => datagrams(frontend, &endpoints).await,
         };
         if let Err(error) = ended {
-            tracing::warn!(?front, %error, "a load balancer does not listen; it is tried again");
+            tracing::warn!(?frontend, %error, "a load balancer does not listen; it is tried again");
         }
         sleep(RETRY).await;
     }
 }
 
-async fn streams(front: Front, endpoints: &Endpoints) -> io::Result<()> {
-    let listener = TcpListener::bind(front.address).await?;
+async fn streams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
+    let listener = TcpListener::bind(frontend.address).await?;
     let mut connections = JoinSet::new();
     let mut turn = 0;
     loop {
         while connections.try_join_next().is_some() {}
         let (mut client, _) = listener.accept().await?;
-        let candidates = in_turn(endpoints, &mut turn);
+        let candidates = round_robin(endpoints, &mut turn);
         connections.spawn(async move {
             for endpoint in candidates {
                 if let Ok(mut server) = TcpStream::connect(endpoint).await {
@@ -59,8 +59,8 @@ async fn streams(front: Front, endpoints: &Endpoints) -> io::Result<()> {
     }
 }
 
-/// The endpoints, the next one first.
-fn in_turn(endpoints: &Endpoints, turn: &mut usize) -> Vec<SocketAddr> {
+/// The endpoints in round-robin order.
+fn round_robin(endpoints: &Endpoints, turn: &mut usize) -> Vec<SocketAddr> {
     let endpoints = endpoints.borrow();
     *turn = turn.wrapping_add(1);
     let first = turn.checked_rem(endpoints.len()).unwrap_or_default();
@@ -68,15 +68,15 @@ fn in_turn(endpoints: &Endpoints, turn: &mut usize) -> Vec<SocketAddr> {
     [after, before].concat()
 }
 
-async fn datagrams(front: Front, endpoints: &Endpoints) -> io::Result<()> {
-    let listener = Arc::new(UdpSocket::bind(front.address).await?);
+async fn datagrams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
+    let listener = Arc::new(UdpSocket::bind(frontend.address).await?);
     let mut sessions: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
-    let mut answers = JoinSet::new();
+    let mut responses = JoinSet::new();
     let (mut buffer, mut turn) = (vec![0; 65_536], 0);
     loop {
         let (length, client) = tokio::select! {
             received = listener.recv_from(&mut buffer) => received?,
-            Some(Ok(client)) = answers.join_next() => {
+            Some(Ok(client)) = responses.join_next() => {
                 sessions.remove(&client);
                 continue;
             }
@@ -84,21 +84,25 @@ async fn datagrams(front: Front, endpoints: &Endpoints) -> io::Result<()> {
         let session = match sessions.get(&client) {
             Some(session) => Arc::clone(session),
             None => {
-                let Some(endpoint) = in_turn(endpoints, &mut turn).first().copied() else { continue };
+                let Some(endpoint) = round_robin(endpoints, &mut turn).first().copied() else { continue };
                 let session = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?);
                 session.connect(endpoint).await?;
-                answers.spawn(answer(Arc::clone(&session), Arc::clone(&listener), client));
+                responses.spawn(relay_responses(Arc::clone(&session), Arc::clone(&listener), client));
                 sessions.insert(client, Arc::clone(&session));
                 session
             }
         };
-        // What is lost is lost, as on any network.
+        // UDP may drop datagrams.
         let _ = session.send(buffer.get(..length).unwrap_or_default()).await;
     }
 }
 
-/// Passes answers back until the session is idle; whose it was.
-async fn answer(session: Arc<UdpSocket>, listener: Arc<UdpSocket>, client: SocketAddr) -> SocketAddr {
+/// Relays responses until the session is idle, then returns the client's address.
+async fn relay_responses(
+    session: Arc<UdpSocket>,
+    listener: Arc<UdpSocket>,
+    client: SocketAddr,
+) -> SocketAddr {
     let mut buffer = vec![0; 65_536];
     while let Ok(Ok(length)) = timeout(IDLE, session.recv(&mut buffer)).await {
         let _ = listener.send_to(buffer.get(..length).unwrap_or_default(), client).await;

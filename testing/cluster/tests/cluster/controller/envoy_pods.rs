@@ -1,4 +1,4 @@
-//! Fleets whose Envoys are pods, behind a load balancer.
+//! Envoy fleets in pods, behind a load balancer.
 
 use std::fs;
 
@@ -17,35 +17,39 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::controller::{
-    client::{Visitor, get},
+    client::{TrafficLoop, get},
+    fixture::{CONTROLLER, Fixture, TIMEOUT, condition},
     site::{BYSTANDER, SITE, route, service},
-    stage::{CONTROLLER, PATIENCE, Stage, condition},
 };
 
-/// What the Gateways' objects are called.
+/// The GatewayClass, which is part of the names of the generated objects.
 const CLASS: &str = portcullis_cluster_testing::controller::ENVOY_CLASS;
 
-impl Stage {
-    /// A cluster with a backend, and a controller whose fleets are proxies of this engine.
-    pub(crate) async fn of_fleets(name: &str, engine: &str) -> Option<Self> {
-        let mut stage = Self::prepare(name, Some(Default::default())).await?;
-        for plural in ["backends", "envoyproxies"] {
-            let definition = Module::envoy_gateway_crd(plural).unwrap();
-            stage.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
-        }
-        stage.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
-        stage.cluster.install_fleets().unwrap();
-        let host = stage.cluster.network().address();
-        let mut echo = stage.cluster.network().command(&stage.program);
-        stage.cluster.run("echo", echo.args(["echo", &format!("{host}:3000")])).unwrap();
-        stage.start_controller_of_fleets(engine);
-        let namespace = format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {SITE}}}\n");
-        stage.cluster.apply(&namespace).unwrap();
-        Some(stage)
+impl Fixture {
+    /// The shared cluster with a backend, and a controller that deploys fleets of this engine.
+    pub(crate) async fn start_fleets(engine: &str) -> Option<Self> {
+        Some(Self::shared().await?.with_fleets(engine))
     }
 
-    /// Starts the controller of [`Self::of_fleets`].
-    pub(crate) fn start_controller_of_fleets(&mut self, engine: &str) {
+    /// Installs what fleets need, and starts a backend and a controller that deploys fleets of this engine.
+    pub(crate) fn with_fleets(mut self, engine: &str) -> Self {
+        for plural in ["backends", "envoyproxies"] {
+            let definition = Module::envoy_gateway_crd(plural).unwrap();
+            self.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
+        }
+        self.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+        self.cluster.install_fleets().unwrap();
+        let host = self.cluster.network().address();
+        let mut echo = self.cluster.network().command(&self.program);
+        self.cluster.run("echo", echo.args(["echo", &format!("{host}:3000")])).unwrap();
+        self.start_controller_in_fleet_mode(engine);
+        let namespace = format!("apiVersion: v1\nkind: Namespace\nmetadata: {{name: {SITE}}}\n");
+        self.cluster.apply(&namespace).unwrap();
+        self
+    }
+
+    /// Starts the controller of [`Self::start_fleets`].
+    pub(crate) fn start_controller_in_fleet_mode(&mut self, engine: &str) {
         let mut command =
             self.cluster.fleet_controller_command(CONTROLLER, engine, &self.program, &self.kubeconfig);
         self.cluster.run(CONTROLLER, &mut command).unwrap();
@@ -55,7 +59,7 @@ impl Stage {
         Api::namespaced(self.client.clone(), SITE)
     }
 
-    /// Has the two pods of a Deployment replaced, for another number of threads needs others; then three of them, then one.
+    /// Rolls a Deployment's two pods by changing the concurrency, then scales it to three and to one.
     pub(crate) async fn replace_and_scale(&self, name: &str) {
         let generation = async || self.deployments().get(name).await.unwrap().metadata.generation;
         for replicas in [2, 3, 1] {
@@ -69,7 +73,7 @@ impl Stage {
         }
     }
 
-    /// Waits until every pod of a Deployment is a new one, and those before are gone.
+    /// Waits until a Deployment's rollout is complete and the old pods are gone.
     pub(crate) async fn rolled_out(&self, name: &str, replicas: usize) {
         let is_so = |deployment: Option<&Deployment>| {
             let Some(deployment) = deployment else { return false };
@@ -78,7 +82,7 @@ impl Stage {
                 && status.updated_replicas == i32::try_from(replicas).ok()
                 && status.ready_replicas == status.updated_replicas
         };
-        timeout(PATIENCE, await_condition(self.deployments(), name, is_so)).await.unwrap().unwrap();
+        timeout(TIMEOUT, await_condition(self.deployments(), name, is_so)).await.unwrap().unwrap();
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), SITE);
         let labelled = ListParams::default().labels("portcullis.dev/fleet=gateway.web");
         wait_for_async("the pods before are gone", async || {
@@ -88,7 +92,7 @@ impl Stage {
     }
 }
 
-/// Two proxies, with so many threads each.
+/// An EnvoyProxy with two replicas and this concurrency.
 pub(crate) fn proxy(concurrency: u32) -> String {
     format!(
         "apiVersion: gateway.envoyproxy.io/v1alpha1
@@ -104,7 +108,7 @@ spec:
     )
 }
 
-/// A Gateway of a class, which has its proxies.
+/// A Gateway of this class that uses the EnvoyProxy from [`proxy`].
 pub(crate) fn gateway(class: &str, name: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1
@@ -121,50 +125,50 @@ spec:
     )
 }
 
-/// A Gateway has pods and a load balancer that leads to them; they are replaced and scaled without a failed request; they go with
-/// it; and what is somebody else's is left alone.
+/// A Gateway gets pods and a load balancer. Rolling and scaling the pods fails no request. They are deleted with
+/// the Gateway, and objects owned by others are left alone.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_is_served_by_pods_that_come_and_go_with_it() {
-    let Some(stage) = Stage::of_fleets("pods", "envoy").await else { return };
-    let host = stage.cluster.network().address();
+async fn a_gateways_pods_are_created_rolled_and_deleted_with_it() {
+    let Some(fixture) = Fixture::start_fleets("envoy").await else { return };
+    let host = fixture.cluster.network().address();
     let site = [proxy(1), gateway(CLASS, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
-    stage.cluster.apply(&site.join("---\n")).unwrap();
+    fixture.cluster.apply(&site.join("---\n")).unwrap();
 
-    let address = stage.address(SITE, "web").await;
-    let balanced = stage.cluster.network().balanced_addresses();
+    let address = fixture.address(SITE, "web").await;
+    let balanced = fixture.cluster.network().balanced_addresses();
     assert!(balanced.contains(&address.parse::<std::net::Ipv4Addr>().unwrap()), "{address}");
     wait_for_async("the bystander is served", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
     let name = format!("web-{CLASS}");
-    stage.rolled_out(&name, 2).await;
-    let services: Api<Service> = Api::namespaced(stage.client.clone(), SITE);
+    fixture.rolled_out(&name, 2).await;
+    let services: Api<Service> = Api::namespaced(fixture.client.clone(), SITE);
     let made = services.get(&name).await.unwrap().metadata;
     assert_eq!(made.labels.unwrap()["team"], "edge");
     assert_eq!(made.annotations.unwrap()["a"], "b");
 
-    let visitor = Visitor::start(&address, BYSTANDER);
-    stage.replace_and_scale(&name).await;
-    let (wrong, right) = visitor.end().await;
+    let traffic = TrafficLoop::start(&address, BYSTANDER);
+    fixture.replace_and_scale(&name).await;
+    let (wrong, right) = traffic.end().await;
     eprintln!("{right} requests");
     assert_eq!(wrong, Vec::<String>::new());
 
-    // What is somebody else's stays theirs.
+    // An existing object with the same name is not taken over.
     let theirs = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{namespace: {SITE}, name: other-{CLASS}}}\nspec: {{ports: [{{port: 1}}]}}\n---\n"
     );
-    stage.cluster.apply(&(theirs + &gateway(CLASS, "other"))).unwrap();
+    fixture.cluster.apply(&(theirs + &gateway(CLASS, "other"))).unwrap();
     let told = format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
     let tells = |status: &Value| {
         condition(status, "Programmed")
             .is_some_and(|found| found["status"] == "False" && found["message"].as_str() == Some(&told))
     };
-    stage.when("Gateway", SITE, "other", "telling of the Service", tells).await;
+    fixture.wait_for_status("Gateway", SITE, "other", "telling of the Service", tells).await;
     assert_eq!(services.get(&format!("other-{CLASS}")).await.unwrap().metadata.owner_references, None);
 
-    stage.objects("v1", "Gateway", SITE).delete("web", &DeleteParams::default()).await.unwrap();
+    fixture.objects("v1", "Gateway", SITE).delete("web", &DeleteParams::default()).await.unwrap();
     let gone =
-        await_condition(stage.deployments(), &name, |deployment: Option<&Deployment>| deployment.is_none());
-    timeout(PATIENCE, gone).await.unwrap().unwrap();
+        await_condition(fixture.deployments(), &name, |deployment: Option<&Deployment>| deployment.is_none());
+    timeout(TIMEOUT, gone).await.unwrap().unwrap();
 }

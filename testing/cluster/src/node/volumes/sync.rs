@@ -1,4 +1,4 @@
-//! Keeping a pod's volumes as the API says, from before its first container to its end.
+//! Keeps a pod's volumes up to date for as long as it runs.
 
 use std::{
     fs, io,
@@ -12,14 +12,14 @@ use super::{Kind, content::Files, files, kind, writing::write};
 use crate::node::{
     limits::RETRY,
     pod::{PodRun, Preparation},
-    sources::{Inputs, Lacking},
+    sources::{Inputs, MissingInput},
 };
 
-/// Why a volume is not there.
+/// Why a volume is not ready.
 #[derive(Debug, thiserror::Error)]
 enum VolumeError {
     #[error("volume {volume:?}: {cause}")]
-    Lacking { volume: String, cause: Lacking },
+    MissingInput { volume: String, cause: MissingInput },
     #[error("volume {volume:?}: {cause}")]
     Write { volume: String, cause: io::Error },
     #[error("volume {0:?} is of a kind that this node does not have")]
@@ -27,7 +27,7 @@ enum VolumeError {
 }
 
 /// A volume of files from the API.
-struct Kept {
+struct ProjectedVolume {
     name: String,
     parts: Vec<super::Projection>,
     folder: PathBuf,
@@ -35,7 +35,7 @@ struct Kept {
     generation: u64,
 }
 
-/// Where a volume is found on the machine.
+/// A volume's path on the host.
 pub(crate) fn place(volume: &Volume, pod_folder: &Path) -> PathBuf {
     match kind(volume) {
         Some(Kind::Host(path)) => path,
@@ -43,14 +43,14 @@ pub(crate) fn place(volume: &Volume, pod_folder: &Path) -> PathBuf {
     }
 }
 
-/// Writes the volumes and follows changes for as long as it is polled. A pod whose volumes have once
-/// been whole keeps what it has when a source vanishes.
+/// Writes the volumes and updates them until dropped. Once they have been complete, they keep their files when a
+/// source is deleted.
 pub(crate) async fn keep(run: &PodRun) {
     let (mut inputs, mut pod) = (run.inputs.clone(), run.pod.clone());
     let mut volumes = loop {
         match prepare(&pod.borrow(), &run.folder) {
             Ok(volumes) => break volumes,
-            Err(error) => run.say(Preparation::Waiting(error.to_string())),
+            Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
         }
         tokio::time::sleep(RETRY).await;
     };
@@ -61,10 +61,10 @@ pub(crate) async fn keep(run: &PodRun) {
             Ok(()) if whole => {}
             Ok(()) => {
                 whole = true;
-                run.say(Preparation::Whole);
+                run.set_preparation(Preparation::Ready);
             }
             Err(error) if whole => tracing::debug!(pod = %run.name, %error, "kept as it was"),
-            Err(error) => run.say(Preparation::Waiting(error.to_string())),
+            Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
         }
         tokio::select! {
             changed = inputs.changed() => if changed.is_err() { return },
@@ -73,8 +73,8 @@ pub(crate) async fn keep(run: &PodRun) {
     }
 }
 
-/// Makes the folders that start empty, and lists the volumes that hold files.
-fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<Kept>, VolumeError> {
+/// Creates the `emptyDir` volumes and returns the projected ones.
+fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeError> {
     let mut kept = Vec::new();
     for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
         let folder = place(volume, pod_folder);
@@ -84,7 +84,13 @@ fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<Kept>, VolumeError> {
                 empty(&folder).map_err(|cause| VolumeError::Write { volume: volume.name.clone(), cause })?;
             }
             Some(Kind::Files(parts)) => {
-                kept.push(Kept { name: volume.name.clone(), parts, folder, written: None, generation: 0 });
+                kept.push(ProjectedVolume {
+                    name: volume.name.clone(),
+                    parts,
+                    folder,
+                    written: None,
+                    generation: 0,
+                });
             }
             None => return Err(VolumeError::Unknown(volume.name.clone())),
         }
@@ -98,10 +104,10 @@ fn empty(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, fs::Permissions::from_mode(0o777))
 }
 
-impl Kept {
+impl ProjectedVolume {
     fn update(&mut self, pod: &Pod, inputs: &Inputs) -> Result<(), VolumeError> {
         let files = files(&self.parts, pod, inputs)
-            .map_err(|cause| VolumeError::Lacking { volume: self.name.clone(), cause })?;
+            .map_err(|cause| VolumeError::MissingInput { volume: self.name.clone(), cause })?;
         if self.written.as_ref() == Some(&files) {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! A namespace of a test, and what a test does and waits for in it.
+//! A test's namespace, with functions to create pods and wait for them.
 
 use std::{process::Command, time::Duration};
 
@@ -12,32 +12,32 @@ use portcullis_cluster_testing::{Cluster, network::Network};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-/// How long anything may take that is not measured.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for anything that is not being measured.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The image whose entry point the pods override or use.
 pub(crate) const IMAGE: &str = "gcr.io/k8s-staging-gateway-api/echo-basic:v0.1.0";
 
-pub(crate) struct Space<'a> {
+pub(crate) struct TestNamespace<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) name: &'static str,
     pub(crate) client: Client,
     pub(crate) pods: Api<Pod>,
 }
 
-impl<'a> Space<'a> {
-    /// Makes the namespace, and waits until pods can be made in it.
+impl<'a> TestNamespace<'a> {
+    /// Creates the namespace and waits until pods can be created in it.
     pub(crate) async fn new(cluster: &'a Cluster, name: &'static str) -> Self {
         let client = cluster.client().await.unwrap();
         let namespace = serde_json::from_value(json!({"metadata": {"name": name}})).unwrap();
         Api::<Namespace>::all(client.clone()).create(&PostParams::default(), &namespace).await.unwrap();
         let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), name);
         let exists = |account: Option<&ServiceAccount>| account.is_some();
-        timeout(PATIENCE, await_condition(accounts, "default", exists)).await.unwrap().unwrap();
+        timeout(TIMEOUT, await_condition(accounts, "default", exists)).await.unwrap().unwrap();
         Self::of(cluster, name).await
     }
 
-    /// A namespace that was made before.
+    /// An existing namespace.
     pub(crate) async fn of(cluster: &'a Cluster, name: &'static str) -> Self {
         let client = cluster.client().await.unwrap();
         let pods = Api::namespaced(client.clone(), name);
@@ -49,17 +49,17 @@ impl<'a> Space<'a> {
         self.cluster.network()
     }
 
-    /// Makes a pod of the specification.
+    /// Creates a pod with this spec.
     pub(crate) async fn pod(&self, name: &str, spec: Value) {
         let pod = serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap();
         self.pods.create(&PostParams::default(), &pod).await.unwrap();
     }
 
-    /// The pod, once it is as awaited.
-    pub(crate) async fn when(&self, name: &str, what: &str, awaited: impl Fn(&Pod) -> bool) -> Pod {
+    /// Waits until a pod satisfies `awaited`, and returns it.
+    pub(crate) async fn wait_for_pod(&self, name: &str, what: &str, awaited: impl Fn(&Pod) -> bool) -> Pod {
         let condition =
             await_condition(self.pods.clone(), name, |pod: Option<&Pod>| pod.is_some_and(&awaited));
-        match timeout(PATIENCE, condition).await {
+        match timeout(TIMEOUT, condition).await {
             Ok(pod) => pod.unwrap().unwrap(),
             Err(_) => {
                 let pod = self.pods.get(name).await.unwrap();
@@ -73,10 +73,10 @@ impl<'a> Space<'a> {
         let uid = pod.metadata.uid.clone().unwrap();
         let gone =
             await_condition(self.pods.clone(), pod.metadata.name.as_deref().unwrap(), is_deleted(&uid));
-        timeout(PATIENCE, gone).await.expect("the pod is still there").unwrap();
+        timeout(TIMEOUT, gone).await.expect("the pod is still there").unwrap();
     }
 
-    /// What kubectl prints, when it succeeds.
+    /// Runs kubectl, asserts that it succeeds, and returns its output.
     pub(crate) fn kubectl(&self, arguments: &[&str]) -> String {
         let mut command: Command = self.cluster.kubectl();
         let output = command.args(["--namespace", self.name]).args(arguments).output().unwrap();

@@ -1,4 +1,5 @@
-//! Clients that ask all the time, each time on a connection of its own, which a load balancer takes to the next proxy.
+//! Clients that send requests continuously, each on a new connection, so that the load balancer spreads them over
+//! the proxies.
 
 use std::{
     net::SocketAddrV4,
@@ -19,60 +20,60 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{
-    certificates::Authority,
-    site::{MOVING, TURNING},
+    certificates::Ca,
+    site::{MOVED_SERVICE, TOGGLED_ROUTE},
 };
 use crate::{Error, bench::objects};
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The request timeout.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause of a client between two requests.
 const PERIOD: Duration = Duration::from_millis(5);
 
-/// An answer of a backend.
-pub(super) struct Answer {
-    /// Which backend.
+/// A backend's response.
+pub(super) struct Response {
+    /// Identifies the backend.
     pub(super) letter: u8,
-    /// What the proxy showed over TLS.
+    /// The certificate that the proxy presented.
     pub(super) certificate: Option<CertificateDer<'static>>,
 }
 
-/// What is asked for: a host, over TLS or in clear.
+/// A request for a host, over TLS or plaintext.
 #[derive(Clone)]
-pub(super) struct Question {
+pub(super) struct Request {
     pub(super) address: SocketAddrV4,
     pub(super) host: String,
     pub(super) tls: Option<TlsConnector>,
 }
 
-impl Question {
-    /// Asks once.
-    pub(super) async fn ask(&self) -> Result<Answer, String> {
-        match timeout(PATIENCE, self.exchange()).await {
+impl Request {
+    /// Sends the request once.
+    pub(super) async fn send(&self) -> Result<Response, String> {
+        match timeout(TIMEOUT, self.exchange()).await {
             Ok(answer) => answer.map_err(|error| error.to_string())?,
-            Err(_) => Err(format!("no answer within {PATIENCE:?}")),
+            Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
         }
     }
 
-    async fn exchange(&self) -> std::io::Result<Result<Answer, String>> {
+    async fn exchange(&self) -> std::io::Result<Result<Response, String>> {
         let port = if self.tls.is_some() { 443 } else { 80 };
         let stream = TcpStream::connect((*self.address.ip(), port)).await?;
         stream.set_nodelay(true)?;
-        let Some(connector) = &self.tls else { return Ok(letter(stream, &self.host).await?.map(in_clear)) };
+        let Some(connector) = &self.tls else { return Ok(letter(stream, &self.host).await?.map(plaintext)) };
         let name = ServerName::try_from(self.host.clone()).map_err(std::io::Error::other)?;
         let stream = connector.connect(name, stream).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let certificate = shown.map(|shown| shown.clone().into_owned());
-        Ok(letter(stream, &self.host).await?.map(|letter| Answer { letter, certificate }))
+        Ok(letter(stream, &self.host).await?.map(|letter| Response { letter, certificate }))
     }
 }
 
-fn in_clear(letter: u8) -> Answer {
-    Answer { letter, certificate: None }
+fn plaintext(letter: u8) -> Response {
+    Response { letter, certificate: None }
 }
 
-/// The letter of the backend that answers, or what came instead.
+/// The letter of the backend that responded, or the unexpected response.
 async fn letter(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     host: &str,
@@ -90,34 +91,34 @@ async fn letter(
 }
 
 /// The clients.
-pub(super) struct Visitors {
+pub(super) struct Clients {
     ends: Arc<AtomicBool>,
     right: Arc<AtomicU64>,
-    visits: Vec<JoinHandle<Vec<String>>>,
+    tasks: Vec<JoinHandle<Vec<String>>>,
 }
 
-impl Visitors {
-    /// One for each host in clear, and over TLS.
-    pub(super) fn start(address: SocketAddrV4, authority: &Authority) -> Result<Self, Error> {
+impl Clients {
+    /// Starts one plaintext and one TLS client for each host.
+    pub(super) fn start(address: SocketAddrV4, authority: &Ca) -> Result<Self, Error> {
         let client = authority.client()?;
-        let hosts =
-            [TURNING.to_owned(), MOVING.to_owned(), objects::name(0)].map(|name| objects::host(&name));
+        let hosts = [TOGGLED_ROUTE.to_owned(), MOVED_SERVICE.to_owned(), objects::name(0)]
+            .map(|name| objects::host(&name));
         let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let questions = hosts.into_iter().flat_map(|host| {
-            let ask = |tls| Question { address, host: host.clone(), tls };
-            [ask(None), ask(Some(client.clone()))]
+        let requests = hosts.into_iter().flat_map(|host| {
+            let send = |tls| Request { address, host: host.clone(), tls };
+            [send(None), send(Some(client.clone()))]
         });
-        let visits =
-            questions.map(|question| tokio::spawn(visit(question, Arc::clone(&ends), Arc::clone(&right))));
-        Ok(Self { visits: visits.collect(), ends, right })
+        let tasks =
+            requests.map(|request| tokio::spawn(run_client(request, Arc::clone(&ends), Arc::clone(&right))));
+        Ok(Self { tasks: tasks.collect(), ends, right })
     }
 
-    /// How many answers were right, and what the others were.
+    /// Stops the clients. Returns the number of successes and a description of each failure.
     pub(super) async fn end(self) -> (u64, Vec<String>) {
         self.ends.store(true, Ordering::Relaxed);
         let mut wrong = Vec::new();
-        for visit in self.visits {
-            match visit.await {
+        for run_client in self.tasks {
+            match run_client.await {
                 Ok(seen) => wrong.extend(seen),
                 Err(panic) => wrong.push(panic.to_string()),
             }
@@ -126,14 +127,14 @@ impl Visitors {
     }
 }
 
-async fn visit(question: Question, ends: Arc<AtomicBool>, right: Arc<AtomicU64>) -> Vec<String> {
+async fn run_client(request: Request, ends: Arc<AtomicBool>, right: Arc<AtomicU64>) -> Vec<String> {
     let (began, mut wrong) = (Instant::now(), Vec::new());
     while !ends.load(Ordering::Relaxed) {
-        match question.ask().await {
+        match request.send().await {
             Ok(_) => drop(right.fetch_add(1, Ordering::Relaxed)),
             Err(error) => {
-                let scheme = if question.tls.is_some() { "https" } else { "http" };
-                wrong.push(format!("{scheme}://{} after {:?}: {error}", question.host, began.elapsed()));
+                let scheme = if request.tls.is_some() { "https" } else { "http" };
+                wrong.push(format!("{scheme}://{} after {:?}: {error}", request.host, began.elapsed()));
             }
         }
         sleep(PERIOD).await;

@@ -1,4 +1,4 @@
-//! Attending a container's process: probes, the order to stop, its end.
+//! Supervises a container's process: probes, termination and exit status.
 
 use std::{io, os::unix::process::ExitStatusExt, pin::pin, process::ExitStatus, time::Duration};
 
@@ -11,15 +11,15 @@ use super::Stop;
 use crate::node::{
     launch::{Launch, Process},
     pod::{PodRun, stopping},
-    probes::{self, Finding, Target},
+    probes::{self, ProbeEvent, Target},
     sandbox::Sandbox,
-    state::Ended,
+    state::Termination,
 };
 
-/// The exit status of a container that could not be started (as container runtimes have it).
+/// The exit code that container runtimes report for a container that could not be started.
 const NOT_STARTED: i32 = 128;
 
-/// How a run ended, and why if the node ended it.
+/// How a run ended, with the reason if the node stopped it.
 pub(crate) struct End {
     code: i32,
     signal: Option<i32>,
@@ -28,8 +28,8 @@ pub(crate) struct End {
 }
 
 impl End {
-    /// There was no process.
-    pub(crate) fn refused(message: String) -> Self {
+    /// The process could not be started.
+    pub(crate) fn not_started(message: String) -> Self {
         Self { code: NOT_STARTED, signal: None, reason: "StartError", message }
     }
 
@@ -46,15 +46,15 @@ impl End {
         }
     }
 
-    /// The run as a whole.
-    pub(crate) fn at(self, started: Timestamp, finished: Timestamp, id: String) -> Ended {
+    /// Adds the run's times and container ID.
+    pub(crate) fn at(self, started: Timestamp, finished: Timestamp, id: String) -> Termination {
         let Self { code, signal, reason, message } = self;
-        Ended { code, signal, reason, message, started, finished, id }
+        Termination { code, signal, reason, message, started, finished, id }
     }
 }
 
-/// Probes a process until it ends, by itself or because it is unhealthy or to stop.
-pub(crate) async fn attend(
+/// Probes a process until it exits. Terminates it if it is unhealthy or must stop.
+pub(crate) async fn supervise(
     run: &PodRun,
     sandbox: &Sandbox,
     container: &Container,
@@ -80,9 +80,9 @@ pub(crate) async fn attend(
             grace = stopping(stop) => break (grace, String::new()),
             () = &mut probing => {}
             Some(finding) = findings.recv() => match finding {
-                Finding::Started => run.report(&container.name, |report| report.started = true),
-                Finding::Ready(ready) => run.report(&container.name, |report| report.ready = ready),
-                Finding::Unhealthy(message) => {
+                ProbeEvent::Started => run.report(&container.name, |report| report.started = true),
+                ProbeEvent::Ready(ready) => run.report(&container.name, |report| report.ready = ready),
+                ProbeEvent::Unhealthy(message) => {
                     tracing::info!(pod = %run.name, container = %container.name, message, "container is unhealthy");
                     break (grace(container).unwrap_or_else(|| run.grace()), message);
                 }
@@ -93,16 +93,16 @@ pub(crate) async fn attend(
     End::of(status, message)
 }
 
-/// A probe may say how long a container has that it found unhealthy.
+/// The grace period that a probe sets for a container that fails it.
 fn grace(container: &Container) -> Option<Duration> {
     let probe: Option<&Probe> = container.liveness_probe.as_ref().or(container.startup_probe.as_ref());
     let seconds = probe?.termination_grace_period_seconds?;
     Some(Duration::from_secs(u64::try_from(seconds).ok()?))
 }
 
-/// Runs the container's hook, asks its process to end, and ends it when its grace is over or the pod's is.
+/// Runs the preStop hook, sends SIGTERM, and sends SIGKILL when the container's or the pod's grace period expires.
 ///
-/// Source: `Lifecycle.preStop` field documentation: the hook's time counts.
+/// Source: `Lifecycle.preStop` field documentation: the hook counts against the grace period.
 async fn end(
     process: &mut Process,
     grace: Duration,
@@ -126,7 +126,7 @@ async fn end(
     process.child.wait().await
 }
 
-/// Waits for the end of a grace, or of a shorter one that the pod is given in the meantime.
+/// Waits until the grace period expires, or a shorter one that the pod is given meanwhile.
 async fn expired(grace: Duration, mut stop: Stop) {
     let shorter = async {
         let shorter = stop.wait_for(|stop| stop.is_some_and(|shorter| shorter < grace)).await;
@@ -138,7 +138,7 @@ async fn expired(grace: Duration, mut stop: Stop) {
     }
 }
 
-/// What a container asked to be done before it ends.
+/// Runs the container's preStop hook.
 async fn pre_stop(container: &Container, target: &Target) {
     let lifecycle = container.lifecycle.as_ref();
     let Some(hook) = lifecycle.and_then(|lifecycle| lifecycle.pre_stop.as_ref()) else { return };
@@ -146,7 +146,7 @@ async fn pre_stop(container: &Container, target: &Target) {
         return sleep(Duration::from_secs(u64::try_from(pause.seconds).unwrap_or_default())).await;
     }
     let asked = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
-    if let Err(message) = target.ask(&asked).await {
+    if let Err(message) = target.run_probe(&asked).await {
         tracing::info!(container = %container.name, message, "the hook before a container's end failed");
     }
 }

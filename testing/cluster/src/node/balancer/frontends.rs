@@ -1,4 +1,4 @@
-//! What is listened on, and for whom.
+//! The addresses to listen on for each Service.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
@@ -12,9 +12,9 @@ pub(super) enum Transport {
     Udp,
 }
 
-/// An address that is listened on.
+/// An address to listen on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Front {
+pub(super) struct Frontend {
     pub(super) transport: Transport,
     pub(super) address: SocketAddrV4,
 }
@@ -24,14 +24,14 @@ pub(super) struct Front {
 pub(super) struct Target {
     pub(super) namespace: String,
     pub(super) service: String,
-    /// Its name; empty where the Service has one port alone.
+    /// The port's name, which may be empty if the Service has only one.
     pub(super) port: String,
 }
 
-/// The fronts of a Service: its ports at its load balancer's address, and those of the node.
-pub(super) fn of(service: &Service, balanced: Option<Ipv4Addr>, host: Ipv4Addr) -> Vec<(Front, Target)> {
+/// The frontends of a Service: its ports on the load balancer address, and its node ports.
+pub(super) fn of(service: &Service, balanced: Option<Ipv4Addr>, host: Ipv4Addr) -> Vec<(Frontend, Target)> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
-    let mut fronts = Vec::new();
+    let mut frontends = Vec::new();
     for port in ports {
         let transport = match port.protocol.as_deref() {
             Some("UDP") => Transport::Udp,
@@ -46,9 +46,10 @@ pub(super) fn of(service: &Service, balanced: Option<Ipv4Addr>, host: Ipv4Addr) 
         let at = [balanced.map(|ip| (ip, port.port)), port.node_port.map(|port| (host, port))];
         for (ip, port) in at.into_iter().flatten() {
             if let Ok(port) = u16::try_from(port) {
-                fronts.push((Front { transport, address: SocketAddrV4::new(ip, port) }, target.clone()));
+                frontends
+                    .push((Frontend { transport, address: SocketAddrV4::new(ip, port) }, target.clone()));
             }
         }
     }
-    fronts
+    frontends
 }

@@ -1,4 +1,4 @@
-//! Making one probe.
+//! Runs a single probe.
 
 use std::{net::Ipv4Addr, process::Stdio};
 
@@ -11,7 +11,7 @@ use tokio::{net::TcpStream, process::Command};
 
 use super::http;
 
-/// The container that probes ask.
+/// The container to probe.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) address: Ipv4Addr,
@@ -25,8 +25,8 @@ pub(crate) struct Target {
 
 impl Target {
     /// # Errors
-    /// What is wrong, in words for a person.
-    pub(crate) async fn ask(&self, probe: &Probe) -> Result<(), String> {
+    /// A description of the failure.
+    pub(crate) async fn run_probe(&self, probe: &Probe) -> Result<(), String> {
         if let Some(get) = &probe.http_get {
             let host = get.host.clone().unwrap_or_else(|| self.address.to_string());
             http::get(&host, self.port(&get.port)?, get).await
@@ -58,7 +58,7 @@ impl Target {
         let mut command = Command::new("nsenter");
         command.arg("--target").arg(self.process.as_raw_nonzero().to_string());
         command.args(["--pid", "--net", "--mount", "--uts", "--root", "--wd"]);
-        // What is asked too long dies with the one who asked.
+        // Kill the command when the probe times out and its parent is killed.
         command.args(["setpriv", "--pdeathsig", "KILL", "env", "-i"]);
         command.args(&self.environment).args(exec.command.iter().flatten());
         command.stdin(Stdio::null()).kill_on_drop(true);

@@ -17,33 +17,33 @@ use tokio::task::JoinHandle;
 
 use crate::controller::{
     client::get,
+    fixture::{Fixture, condition_status, our_parent, status},
     site::{SITE, route},
-    stage::{Stage, our_parent, status, verdict},
 };
 
-/// How often a rival writes: no writer of ours has the object for itself any longer.
+/// The interval between the other controller's writes, short enough that ours always meet conflicts.
 const PERIOD: Duration = Duration::from_millis(10);
 
-/// The controller that writes beside ours.
+/// The other controller's name.
 const RIVAL: &str = "example.com/rival";
 
-/// How soon our status follows nevertheless, with a rival and on a busy machine.
-const SOON: Duration = Duration::from_secs(10);
+/// The deadline for our status, with conflicts and on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(10);
 
-/// What others have written stays as it is, byte for byte, while ours follows under a writer that never rests, and
-/// that now and then throws ours away.
+/// Other controllers' status entries are preserved byte for byte, and ours stay current, against a writer that
+/// never pauses and sometimes drops ours.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_others_write_survives_and_ours_follows() {
-    let Some(mut stage) = Stage::start("rivals").await else { return };
-    let address = stage.serve_site().await;
-    let routes = stage.objects("v1", "HTTPRoute", SITE);
-    let gateways = stage.objects("v1", "Gateway", SITE);
-    let route_rival = Rival::start(routes.clone(), "bystander", entry_of_a_rival);
-    let gateway_rival = Rival::start(gateways.clone(), "web", condition_of_a_rival);
+async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let address = fixture.serve_site().await;
+    let routes = fixture.objects("v1", "HTTPRoute", SITE);
+    let gateways = fixture.objects("v1", "Gateway", SITE);
+    let route_rival = OtherController::start(routes.clone(), "bystander", entry_of_a_rival);
+    let gateway_rival = OtherController::start(gateways.clone(), "web", condition_of_a_rival);
 
     for change in 0..10 {
         let host = format!("h{change}.example");
-        stage.cluster.apply(&route("bystander", &host)).unwrap();
+        fixture.cluster.apply(&route("bystander", &host)).unwrap();
         let changed = routes.get("bystander").await.unwrap().metadata.generation.unwrap();
         let begun = Instant::now();
         let ours = |status: &Value| {
@@ -51,9 +51,11 @@ async fn what_others_write_survives_and_ours_follows() {
             conditions
                 .is_some_and(|all| all.iter().all(|condition| condition["observedGeneration"] == changed))
         };
-        stage.when("HTTPRoute", SITE, "bystander", &format!("judged in generation {changed}"), ours).await;
+        fixture
+            .wait_for_status("HTTPRoute", SITE, "bystander", &format!("judged in generation {changed}"), ours)
+            .await;
         eprintln!("followed after {:?}", begun.elapsed());
-        assert!(begun.elapsed() < SOON, "{:?}", begun.elapsed());
+        assert!(begun.elapsed() < DEADLINE, "{:?}", begun.elapsed());
     }
     let label = json!({"spec": {"infrastructure": {"labels": {"changed": "yes"}}}});
     gateways.patch("web", &PatchParams::default(), &Patch::Merge(label)).await.unwrap();
@@ -63,35 +65,35 @@ async fn what_others_write_survives_and_ours_follows() {
         let ours = conditions.iter().find(|condition| condition["type"] == "Programmed");
         ours.is_some_and(|ours| ours["observedGeneration"] == changed)
     };
-    stage.when("Gateway", SITE, "web", "judged anew", ours).await;
+    fixture.wait_for_status("Gateway", SITE, "web", "judged anew", ours).await;
 
     for rival in [route_rival, gateway_rival] {
         let (writes, losses) = rival.end().await;
         eprintln!("{writes} writes of a rival");
         assert_eq!((losses, writes > 20), (Vec::new(), true), "{writes} writes");
     }
-    let route = stage.accepted(SITE, "bystander").await;
+    let route = fixture.accepted(SITE, "bystander").await;
     assert_eq!(status(&route)["parents"].as_array().unwrap().len(), 2, "one entry each");
     let gateway = gateways.get("web").await.unwrap();
-    assert_eq!(verdict(status(&gateway), "Programmed"), Some("True"));
-    a_full_list_of_ancestors_has_no_room(&stage, &address).await;
+    assert_eq!(condition_status(status(&gateway), "Programmed"), Some("True"));
+    a_full_list_of_ancestors_has_no_room(&fixture, &address).await;
 }
 
-/// Where others fill a policy's list, the policy is not in effect: its backend gets nothing, and the Gateway says so until
-/// there is room.
-async fn a_full_list_of_ancestors_has_no_room(stage: &Stage, address: &str) {
-    let policies = stage.objects("v1", "BackendTLSPolicy", SITE);
+/// If other controllers fill a policy's ancestor list, the policy is not in effect: its backend gets no traffic,
+/// and the Gateway reports that until there is room.
+async fn a_full_list_of_ancestors_has_no_room(fixture: &Fixture, address: &str) {
+    let policies = fixture.objects("v1", "BackendTLSPolicy", SITE);
     let fill = async |entries: usize| {
         let ancestors: Vec<Value> = (0..entries).map(ancestor).collect();
         let patch = Patch::Merge(json!({"status": {"ancestors": ancestors}}));
         policies.patch_status("full", &PatchParams::default(), &patch).await.unwrap();
     };
-    // Targets nothing at first, so that nobody is in the list before it is full.
-    stage.cluster.apply(&policy("nothing")).unwrap();
+    // It targets nothing at first, so that we add no entry before the list is full.
+    fixture.cluster.apply(&policy("nothing")).unwrap();
     fill(16).await;
-    stage.cluster.apply(&policy("echo")).unwrap();
-    let told = |status: &Value| verdict(status, "portcullis.dev/PolicyNotApplied") == Some("True");
-    stage.when("Gateway", SITE, "web", "aware that a policy is not applied", told).await;
+    fixture.cluster.apply(&policy("echo")).unwrap();
+    let told = |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied") == Some("True");
+    fixture.wait_for_status("Gateway", SITE, "web", "aware that a policy is not applied", told).await;
     let answered = get(address, "h9.example", "/").await.unwrap().0;
     let policy = policies.get("full").await.unwrap();
     let entries = status(&policy)["ancestors"].as_array().unwrap();
@@ -103,9 +105,9 @@ async fn a_full_list_of_ancestors_has_no_room(stage: &Stage, address: &str) {
         let entries = status["ancestors"].as_array();
         entries.is_some_and(|entries| entries.iter().any(|entry| entry["ancestorRef"]["name"] == "web"))
     };
-    stage.when("BackendTLSPolicy", SITE, "full", "in effect", listed).await;
-    let untold = |status: &Value| verdict(status, "portcullis.dev/PolicyNotApplied").is_none();
-    stage.when("Gateway", SITE, "web", "of no policy that is not applied", untold).await;
+    fixture.wait_for_status("BackendTLSPolicy", SITE, "full", "in effect", listed).await;
+    let untold = |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied").is_none();
+    fixture.wait_for_status("Gateway", SITE, "web", "of no policy that is not applied", untold).await;
 }
 
 fn policy(target: &str) -> String {
@@ -128,14 +130,14 @@ fn ancestor(index: usize) -> Value {
     })
 }
 
-/// A writer that reads, checks, changes and writes without rest, as controllers shall: against the version it read.
-struct Rival {
+/// A writer that continuously reads, checks and updates a status, with optimistic concurrency as controllers must.
+struct OtherController {
     ends: Arc<AtomicBool>,
     work: JoinHandle<(usize, Vec<String>)>,
 }
 
-impl Rival {
-    /// `part` gives what is the rival's own of a status: what it shall be after so many writes, and puts it there.
+impl OtherController {
+    /// `part` returns the writer's own part of a status. Given a write number, it first updates that part.
     fn start(
         objects: Api<DynamicObject>,
         name: &'static str,
@@ -167,14 +169,14 @@ impl Rival {
         Self { ends, work }
     }
 
-    /// How often it wrote, and what of it was lost.
+    /// Stops the writer. Returns the number of writes and a description of those that were lost.
     async fn end(self) -> (usize, Vec<String>) {
         self.ends.store(true, Ordering::Relaxed);
         self.work.await.unwrap()
     }
 }
 
-/// An entry of another controller, under a parent of the same name; every twentieth write forgets all others.
+/// Another controller's entry for the same parent. Every twentieth write drops all other entries.
 fn entry_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
     let parents = status["parents"].as_array_mut().unwrap();
     let place = parents.iter().position(|parent| parent["controllerName"] == RIVAL);
@@ -192,7 +194,7 @@ fn entry_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
     entry
 }
 
-/// Conditions of types that are nobody's we know, of a Gateway and of its listener.
+/// Conditions of unknown types on a Gateway and its listener.
 fn condition_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
     let parts = ["/conditions", "/listeners/0/conditions"].map(|at| {
         let Some(conditions) = status.pointer_mut(at).and_then(Value::as_array_mut) else {

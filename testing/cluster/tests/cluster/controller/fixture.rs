@@ -1,4 +1,4 @@
-//! A cluster with the controller in it, and what tests do and wait for there.
+//! The fixture: a cluster with the controller, and functions to change it and wait for statuses.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -8,63 +8,68 @@ use kube::{
     core::{ApiResource, GroupVersionKind},
     runtime::wait::await_condition,
 };
-use portcullis_cluster_testing::{Bundle, Cluster, Options, controller, is_possible};
+use portcullis_cluster_testing::{Bundle, controller, is_possible};
 use serde_json::Value;
-use tokio::{
-    sync::{Mutex, MutexGuard},
-    time::timeout,
-};
+use tokio::time::timeout;
 
-use crate::controller::policies::POLICIES;
+use crate::{controller::policies::POLICIES, shared::ClusterGuard};
 
-/// How long anything may take that is not measured.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for anything that is not being measured.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The name under which the controller runs.
 pub(crate) const CONTROLLER: &str = "portcullis";
 
-pub(crate) struct Stage {
-    pub(crate) cluster: Cluster,
+pub(crate) struct Fixture {
+    pub(crate) cluster: ClusterGuard,
     pub(crate) client: Client,
     pub(crate) program: PathBuf,
     pub(crate) kubeconfig: PathBuf,
-    _turn: MutexGuard<'static, ()>,
 }
 
-/// Tests take turns: they measure, and each needs the whole machine.
-pub(crate) async fn turn() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::const_new(());
-    TURN.lock().await
-}
-
-impl Stage {
-    /// A cluster with the CRDs that are implemented, and the controller; none where clusters are impossible.
-    pub(crate) async fn start(name: &str) -> Option<Self> {
-        let mut stage = Self::prepare(name, Some(Bundle::default())).await?;
-        stage.start_controller();
-        stage.cluster.await_class(CONTROLLER, controller::CLASS).await.unwrap();
-        Some(stage)
+impl Fixture {
+    /// The shared cluster with a running controller. `None` if this machine cannot run clusters.
+    pub(crate) async fn start() -> Option<Self> {
+        Some(Self::shared().await?.with_controller().await)
     }
 
-    /// The cluster alone, and what the controller needs there.
-    pub(crate) async fn prepare(name: &str, bundle: Option<Bundle>) -> Option<Self> {
+    /// Like [`Self::start`], in a cluster of the test's own.
+    pub(crate) async fn start_dedicated(name: &str) -> Option<Self> {
+        Some(Self::dedicated(name, Bundle::default()).await?.with_controller().await)
+    }
+
+    /// The shared cluster with the controller's ServiceAccount, RBAC and GatewayClass, but no controller yet.
+    pub(crate) async fn shared() -> Option<Self> {
+        Self::prepare(ClusterGuard::shared()).await
+    }
+
+    /// Like [`Self::shared`], in a cluster of the test's own with these CRDs.
+    pub(crate) async fn dedicated(name: &str, bundle: Bundle) -> Option<Self> {
+        Self::prepare(ClusterGuard::dedicated(name, Some(bundle))).await
+    }
+
+    async fn prepare(cluster: impl Future<Output = ClusterGuard>) -> Option<Self> {
         if !is_possible() {
             return None;
         }
-        let turn = turn().await;
+        let cluster = cluster.await;
         let program = controller::program().unwrap();
-        let name = format!("{name}-{}", std::process::id());
-        let cluster = Cluster::start(Options { name, bundle }).await.unwrap();
         let client = cluster.client().await.unwrap();
         let kubeconfig = cluster.install_controller().unwrap();
-        Some(Self { cluster, client, program, kubeconfig, _turn: turn })
+        Some(Self { cluster, client, program, kubeconfig })
+    }
+
+    async fn with_controller(mut self) -> Self {
+        self.start_controller();
+        self.cluster.await_class(CONTROLLER, controller::CLASS).await.unwrap();
+        self
     }
 
     pub(crate) fn start_controller(&mut self) {
         self.cluster.start_controller(CONTROLLER, &self.program, &self.kubeconfig).unwrap();
     }
 
-    /// Has kubectl do something.
+    /// Runs kubectl and asserts that it succeeds.
     pub(crate) fn kubectl(&self, arguments: &[&str]) {
         assert!(self.cluster.kubectl().args(arguments).status().unwrap().success(), "{arguments:?}");
     }
@@ -75,7 +80,8 @@ impl Stage {
         self.cluster.run(name, command.args(["--admin", "off"])).unwrap();
     }
 
-    /// Objects of the Gateway API in one of its versions, or Envoy Gateway's policies, in this namespace, or of the cluster.
+    /// A client for a Gateway API kind in this version, or for an Envoy Gateway policy. An empty namespace means
+    /// cluster scope.
     pub(crate) fn objects(&self, version: &str, kind: &str, namespace: &str) -> Api<DynamicObject> {
         let resource = match POLICIES.iter().find(|(policy, _)| *policy == kind) {
             Some((_, plural)) => {
@@ -90,8 +96,8 @@ impl Stage {
         }
     }
 
-    /// The object, once its status is as awaited.
-    pub(crate) async fn when(
+    /// Waits until an object's status satisfies `awaited`, and returns the object.
+    pub(crate) async fn wait_for_status(
         &self,
         kind: &str,
         namespace: &str,
@@ -102,7 +108,7 @@ impl Stage {
         let objects = self.objects("v1", kind, namespace);
         let is_awaited =
             |object: Option<&DynamicObject>| object.is_some_and(|object| awaited(status(object)));
-        match timeout(PATIENCE, await_condition(objects.clone(), name, is_awaited)).await {
+        match timeout(TIMEOUT, await_condition(objects.clone(), name, is_awaited)).await {
             Ok(object) => object.unwrap().unwrap(),
             Err(_) => {
                 let status = objects.get(name).await.unwrap().data.get("status").cloned();
@@ -113,17 +119,17 @@ impl Stage {
 
     /// Waits until a Gateway is programmed; returns its first address.
     pub(crate) async fn address(&self, namespace: &str, gateway: &str) -> String {
-        let programmed = |status: &Value| verdict(status, "Programmed") == Some("True");
-        let gateway = self.when("Gateway", namespace, gateway, "programmed", programmed).await;
+        let programmed = |status: &Value| condition_status(status, "Programmed") == Some("True");
+        let gateway = self.wait_for_status("Gateway", namespace, gateway, "programmed", programmed).await;
         status(&gateway)["addresses"][0]["value"].as_str().unwrap().to_owned()
     }
 
-    /// Waits until each parent has accepted a route in its present generation.
+    /// Waits until our controller has accepted a route.
     pub(crate) async fn accepted(&self, namespace: &str, route: &str) -> DynamicObject {
-        self.when("HTTPRoute", namespace, route, "accepted", is_accepted).await
+        self.wait_for_status("HTTPRoute", namespace, route, "accepted", is_accepted).await
     }
 
-    /// What a program has logged.
+    /// The log of a process.
     pub(crate) fn log(&self, program: &str) -> String {
         std::fs::read_to_string(self.cluster.log(program).unwrap()).unwrap()
     }
@@ -141,7 +147,7 @@ pub(crate) fn status(object: &DynamicObject) -> &Value {
 }
 
 /// The status of a condition.
-pub(crate) fn verdict<'a>(holder: &'a Value, condition: &str) -> Option<&'a str> {
+pub(crate) fn condition_status<'a>(holder: &'a Value, condition: &str) -> Option<&'a str> {
     self::condition(holder, condition)?["status"].as_str()
 }
 
@@ -150,13 +156,13 @@ pub(crate) fn condition<'a>(holder: &'a Value, wanted: &str) -> Option<&'a Value
     holder.get("conditions")?.as_array()?.iter().find(|condition| condition["type"] == wanted)
 }
 
-/// The entry of a route's parents that is ours.
+/// Our controller's entry in a route's `status.parents`.
 pub(crate) fn our_parent(status: &Value) -> Option<&Value> {
     let parents = status.get("parents")?.as_array()?;
     parents.iter().find(|parent| parent["controllerName"] == "portcullis.dev/gateway-controller")
 }
 
-/// Whether our parent has accepted a route.
+/// Whether our controller has accepted a route.
 pub(crate) fn is_accepted(status: &Value) -> bool {
-    our_parent(status).and_then(|parent| verdict(parent, "Accepted")) == Some("True")
+    our_parent(status).and_then(|parent| condition_status(parent, "Accepted")) == Some("True")
 }

@@ -1,4 +1,4 @@
-//! What a container needs before its process: a program for its image, variables, mounts.
+//! Resolves a container's program, environment and mounts.
 
 use std::{collections::BTreeMap, fs};
 
@@ -18,7 +18,7 @@ use crate::node::{
     volumes::{self, Kind},
 };
 
-/// Where programs are looked for when neither image nor container says.
+/// The `PATH` if neither the image nor the container sets one.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Why a container waits.
@@ -41,7 +41,7 @@ impl Waiting {
     }
 }
 
-/// Waits until a container has what it needs, saying what it waits for.
+/// Waits until the container can start, reporting what is missing in its status.
 pub(crate) async fn prepared<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a Container) -> Launch<'a> {
     let mut inputs = run.inputs.clone();
     loop {
@@ -122,8 +122,7 @@ fn volume_mount(
     if let Some(path) = expanded.or_else(|| mount.sub_path.clone()).filter(|path| !path.is_empty()) {
         source.push(path);
         if kind == Kind::Empty {
-            // A part of a volume that nobody has made is a folder; what fails here fails again, and is
-            // told, when it is mounted.
+            // A missing subPath is created as a directory. If that fails, the mount fails and reports the error.
             _ = fs::create_dir_all(&source);
         }
     }
@@ -139,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_containers_words_take_the_place_of_its_images() {
+    fn command_and_args_override_those_of_the_image() {
         let program =
             Program { command: vec!["echo".into()], args: vec!["image".into()], env: BTreeMap::new() };
         let variables = BTreeMap::from([("A".to_owned(), "1".to_owned())]);

@@ -1,20 +1,20 @@
-//! The end of pods.
+//! Pod termination.
 
 use std::time::{Duration, Instant};
 
 use kube::api::DeleteParams;
 use serde_json::json;
 
-use crate::node::space::{Space, is_ready, shell};
+use crate::node::namespace::{TestNamespace, is_ready, shell};
 
-pub(crate) async fn a_pod_ends_with_its_process_or_its_grace(space: &Space<'_>) {
+pub(crate) async fn a_pod_ends_with_its_process_or_its_grace(space: &TestNamespace<'_>) {
     let trap = "trap 'echo asked' TERM; while :; do sleep 0.1; done";
     let stubborn = json!({"terminationGracePeriodSeconds": 2, "containers": [shell("main", trap)]});
-    // Its children hold on to its output, and ignore what it does not.
+    // A child process keeps its output open and ignores SIGTERM.
     let willing = json!({"containers": [shell("main", "(trap '' TERM; sleep 1000000) & sleep 1000000")]});
     let took = |name: &'static str, spec| async move {
         space.pod(name, spec).await;
-        let pod = space.when(name, "ready", is_ready).await;
+        let pod = space.wait_for_pod(name, "ready", is_ready).await;
         let begin = Instant::now();
         space.pods.delete(name, &DeleteParams::default()).await.unwrap();
         space.gone(&pod).await;

@@ -1,0 +1,98 @@
+//! The control plane that tests share, and the lock that runs them one at a time.
+//!
+//! Many tests measure time, so only one uses a cluster at any moment. The shared cluster lives as long as a test holds
+//! or awaits the lock: the last test removes it, and with `--test-threads=1` each test starts its own.
+
+use std::{
+    ops::{Deref, DerefMut},
+    sync::{Arc, Weak},
+    time::Instant,
+};
+
+use portcullis_cluster_testing::{Bundle, Cluster, Options, cluster::Baseline};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+
+type Slot = Option<(Cluster, Baseline)>;
+
+/// The exclusive use of the machine.
+pub(crate) struct Exclusive(OwnedMutexGuard<Slot>);
+
+/// Waits until no other test uses a cluster.
+pub(crate) async fn exclusive() -> Exclusive {
+    // Weak, because statics are never dropped, and the cluster's processes would outlive the tests.
+    static SLOT: Mutex<Weak<Mutex<Slot>>> = Mutex::const_new(Weak::new());
+    let slot = {
+        let mut weak = SLOT.lock().await;
+        let slot = weak.upgrade().unwrap_or_default();
+        *weak = Arc::downgrade(&slot);
+        slot
+    };
+    Exclusive(slot.lock_owned().await)
+}
+
+/// A cluster for the duration of one test.
+pub(crate) struct ClusterGuard {
+    /// `None` if the test uses the shared cluster.
+    dedicated: Option<Cluster>,
+    lock: Exclusive,
+}
+
+impl ClusterGuard {
+    /// The shared cluster, with the default CRDs and without anything that earlier tests added.
+    pub(crate) async fn shared() -> Self {
+        let mut lock = exclusive().await;
+        if lock.0.is_none() {
+            let start = Instant::now();
+            let cluster = start_cluster("shared", Some(Bundle::default())).await;
+            let baseline = cluster.baseline().unwrap();
+            eprintln!("started the shared cluster in {:?}", start.elapsed());
+            *lock.0 = Some((cluster, baseline));
+        }
+        Self { dedicated: None, lock }
+    }
+
+    /// A new cluster, for a test that restarts the control plane, changes the Gateway API CRDs or reads the whole audit log.
+    pub(crate) async fn dedicated(name: &str, bundle: Option<Bundle>) -> Self {
+        let lock = exclusive().await;
+        Self { dedicated: Some(start_cluster(name, bundle).await), lock }
+    }
+}
+
+async fn start_cluster(name: &str, bundle: Option<Bundle>) -> Cluster {
+    Cluster::start(Options { name: format!("{name}-{}", std::process::id()), bundle }).await.unwrap()
+}
+
+impl Deref for ClusterGuard {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        self.dedicated.as_ref().unwrap_or_else(|| &self.lock.0.as_ref().unwrap().0)
+    }
+}
+
+impl DerefMut for ClusterGuard {
+    fn deref_mut(&mut self) -> &mut Cluster {
+        self.dedicated.as_mut().unwrap_or_else(|| &mut self.lock.0.as_mut().unwrap().0)
+    }
+}
+
+impl Drop for ClusterGuard {
+    /// Resets the shared cluster for the next test. It is removed instead if the test or the reset fails.
+    fn drop(&mut self) {
+        if self.dedicated.is_some() {
+            return;
+        }
+        let Some((mut cluster, baseline)) = self.lock.0.take() else { return };
+        if std::thread::panicking() {
+            return;
+        }
+        let start = Instant::now();
+        match cluster.reset(&baseline) {
+            Ok(()) => {
+                eprintln!("reset the shared cluster in {:?}", start.elapsed());
+                *self.lock.0 = Some((cluster, baseline));
+            }
+            Err(error) => eprintln!("removing the shared cluster, which could not be reset: {error}"),
+        }
+    }
+}

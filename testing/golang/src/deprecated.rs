@@ -1,0 +1,4 @@
+//! Former names.
+
+#[doc(hidden)]
+pub use crate::lock_directory as alone;
