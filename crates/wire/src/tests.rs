@@ -10,6 +10,7 @@ use portcullis_model::{
     PathMatch, Port, Route, RouteOrder, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol,
     WeightedBackend,
 };
+use portcullis_testkit::ListenerBuilder;
 
 mod backend_tls;
 
@@ -57,21 +58,7 @@ fn route(number: usize) -> Arc<Route> {
 }
 
 fn listener(routes: Vec<Arc<Route>>) -> Arc<Listener> {
-    let owner = origin("Gateway", 0);
-    Arc::new(Listener {
-        id: ListenerId { gateway: owner.clone(), owner, name: "http".into() },
-        port: 80,
-        hostname: HostPattern::Any,
-        protocol: ListenerProtocol::Http,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::new([]),
-        tuning: Arc::default(),
-        routes: routes.into(),
-        grpc_routes: Default::default(),
-    })
+    ListenerBuilder::new(origin("Gateway", 0), "http").routes(routes).build()
 }
 
 fn endpoints(number: usize, port: u16) -> Arc<Endpoints> {

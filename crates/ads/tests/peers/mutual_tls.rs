@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
 use portcullis_ads::{Audience, Authoriser, Peer, Server};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use portcullis_testkit::TestCa;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -19,30 +19,20 @@ use crate::client::{Client, endpoint};
 
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+struct Authority(TestCa);
 
 impl Authority {
     fn new() -> Authority {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Authority(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
-    }
-
-    fn roots(&self) -> Arc<RootCertStore> {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.0.der().clone()).unwrap();
-        Arc::new(roots)
+        Authority(TestCa::default())
     }
 
     fn identity(&self, name: &str) -> Identity {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([name.to_owned()]).unwrap();
-        let certificate = params.signed_by(&key, &self.0).unwrap();
-        (vec![certificate.der().clone()], PrivateKeyDer::try_from(key.serialize_der()).unwrap())
+        let issued = self.0.issue(&[name]);
+        (vec![issued.der.clone()], issued.private_key())
     }
 
     fn server(&self) -> Arc<ServerConfig> {
-        let verifier = WebPkiClientVerifier::builder(self.roots()).build().unwrap();
+        let verifier = WebPkiClientVerifier::builder(self.0.roots()).build().unwrap();
         let (chain, key) = self.identity("controller.test");
         let config = ServerConfig::builder().with_client_cert_verifier(verifier);
         Arc::new(config.with_single_cert(chain, key).unwrap())
@@ -93,14 +83,14 @@ async fn a_certificate_authorizes_only_its_own_node() {
     let serving = server.clone();
     let served = tokio::spawn(async move { serving.serve_tls(listener, tls, by_name()).await });
 
-    let as_one = || connect(address, authority.roots(), Some(authority.identity("one.test")));
+    let as_one = || connect(address, authority.0.roots(), Some(authority.identity("one.test")));
     let mut one = Client::open(as_one().await.unwrap(), "one.test").await.unwrap();
     assert!(one.next().await.unwrap().resources.is_empty());
     let mut two = Client::open(as_one().await.unwrap(), "two.test").await.unwrap();
     assert_eq!(two.next().await.unwrap_err().code(), Code::PermissionDenied);
 
     let nobody = async {
-        let channel = connect(address, authority.roots(), None).await.ok()?;
+        let channel = connect(address, authority.0.roots(), None).await.ok()?;
         Client::open(channel, "one.test").await.ok()?.next().await.ok()
     };
     assert_eq!(nobody.await, None);
@@ -109,9 +99,10 @@ async fn a_certificate_authorizes_only_its_own_node() {
     change.send_replace(other.server());
     assert!(as_one().await.is_err());
     let identity = other.identity("one.test");
-    let mut again = Client::open(connect(address, other.roots(), Some(identity)).await.unwrap(), "one.test")
-        .await
-        .unwrap();
+    let mut again =
+        Client::open(connect(address, other.0.roots(), Some(identity)).await.unwrap(), "one.test")
+            .await
+            .unwrap();
     again.next().await.unwrap();
     one.send(Default::default());
     assert_eq!(one.next().await.unwrap_err().code(), Code::Unimplemented, "the old connection lived on");

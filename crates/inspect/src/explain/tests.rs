@@ -12,6 +12,7 @@ use portcullis_model::{
     Route, RouteOrder, Rule, RuleId, Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol,
     ValueMatch, WeightedBackend,
 };
+use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};
 
 use super::admin::heed;
@@ -52,22 +53,7 @@ fn listener(
     routes: Vec<Arc<Route>>,
 ) -> Arc<Listener> {
     let gateway = origin("Gateway", "gw");
-    let id = ListenerId { gateway: gateway.clone(), owner: gateway, name: name.into() };
-    let hostname = HostPattern::parse(host);
-    Arc::new(Listener {
-        id,
-        port,
-        hostname,
-        protocol,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: routes.into(),
-        grpc_routes: Default::default(),
-    })
+    ListenerBuilder::new(gateway, name).port(port).hostname(host).protocol(protocol).routes(routes).build()
 }
 
 fn cluster(service: &str) -> ClusterKey {
@@ -441,13 +427,7 @@ fn each_rejection_has_its_status() {
 }
 
 fn tls(name: &str) -> ListenerProtocol {
-    let made = rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();
-    let certificate = Certificate::parse(
-        origin("Secret", "cert"),
-        made.cert.pem().as_bytes(),
-        made.signing_key.serialize_pem().as_bytes(),
-    );
-    let certificates = vec![Arc::new(certificate.unwrap())];
+    let certificates = vec![CertAndKey::self_signed(&[name]).to_model(origin("Secret", "cert"))];
     ListenerProtocol::Https(Some(Arc::new(TlsServer {
         certificates,
         options: TlsOptions::default(),

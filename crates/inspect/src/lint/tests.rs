@@ -1,4 +1,4 @@
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use portcullis_testkit::CertificateBuilder;
 
 use super::*;
 use crate::offline::{Offline, sample};
@@ -47,18 +47,8 @@ fn gateway(listeners: &str) -> String {
 
 /// A Secret with a certificate for a name that ends on a day of March 2030.
 fn secret(name: &str, day: u8) -> String {
-    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
-    params.not_before = date_time_ymd(2029, 1, 1);
-    params.not_after = date_time_ymd(2030, 3, day);
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.self_signed(&key).unwrap().pem();
-    let indented = |pem: &str| pem.lines().map(|line| format!("    {line}\n")).collect::<String>();
-    format!(
-        "---\napiVersion: v1\nkind: Secret\nmetadata: {{name: cert}}\ntype: kubernetes.io/tls\nstringData:\n  \
-         tls.crt: |\n{}  tls.key: |\n{}",
-        indented(&certificate),
-        indented(&key.serialize_pem())
-    )
+    let certificate = CertificateBuilder::new(&[name]).not_before(2029, 1, 1).not_after(2030, 3, day);
+    format!("---\n{}", certificate.self_signed().secret("cert"))
 }
 
 fn one(code: &'static str, object: &str, path: &str) -> Vec<(&'static str, String, String)> {

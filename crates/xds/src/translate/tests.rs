@@ -12,6 +12,7 @@ use portcullis_model::{
     Rule, RuleId, Target, Timeouts, TlsOptions, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
     WeightedBackend,
 };
+use portcullis_testkit::{CertAndKey, ListenerBuilder};
 
 use super::*;
 use crate::values::ENCODED;
@@ -58,20 +59,7 @@ fn route(number: u16, path: &str) -> Arc<Route> {
 
 fn listener(number: u16, path: &str) -> Arc<Listener> {
     let owner = origin("Gateway", number);
-    Arc::new(Listener {
-        id: ListenerId { gateway: owner.clone(), owner, name: "http".into() },
-        port: number,
-        hostname: HostPattern::Any,
-        protocol: ListenerProtocol::Http,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: vec![route(number, path)].into(),
-        grpc_routes: Default::default(),
-    })
+    ListenerBuilder::new(owner, "http").port(number).routes(vec![route(number, path)]).build()
 }
 
 fn address(number: u16) -> BindAddress {
@@ -141,10 +129,7 @@ fn an_incremental_update_equals_a_fresh_translation() {
 }
 
 fn certificate(number: u16) -> Arc<Certificate> {
-    let made = rcgen::generate_simple_self_signed(vec!["a.test".to_owned()]).expect("it can be made");
-    let (chain, key) = (made.cert.pem(), made.signing_key.serialize_pem());
-    let parsed = Certificate::parse(origin("Secret", number), chain.as_bytes(), key.as_bytes());
-    Arc::new(parsed.expect("it is one"))
+    CertAndKey::self_signed(&["a.test"]).to_model(origin("Secret", number))
 }
 
 fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {

@@ -80,8 +80,8 @@ impl Balancer {
     /// Runs until dropped.
     pub(crate) async fn run(mut self) {
         let mut events = std::pin::pin!(self.events());
-        while let Some(events) = events.next().await {
-            match events {
+        while let Some(event) = events.next().await {
+            match event {
                 WatchEvent::Service(event) => apply_event(&mut self.services, *event),
                 WatchEvent::Slice(event) => apply_event(&mut self.slices, *event),
             }

@@ -28,19 +28,19 @@ pub(crate) enum ProbeEvent {
 
 /// Probes a container until dropped.
 pub(crate) async fn probe(container: &Container, target: &Target, findings: &UnboundedSender<ProbeEvent>) {
-    let set_preparation = |finding| _ = findings.send(finding); // the receiver is only gone once the container has exited
+    let report = |finding| _ = findings.send(finding); // the receiver is only gone once the container has exited
     if let Some(startup) = &container.startup_probe
         && let Err(message) = probe_until(startup, target, |_| true).await
     {
-        return set_preparation(ProbeEvent::Unhealthy(format!("startup probe: {message}")));
+        return report(ProbeEvent::Unhealthy(format!("startup probe: {message}")));
     }
-    set_preparation(ProbeEvent::Started);
+    report(ProbeEvent::Started);
     let readiness = async {
         let Some(readiness) = &container.readiness_probe else {
-            return set_preparation(ProbeEvent::Ready(true));
+            return report(ProbeEvent::Ready(true));
         };
         let tell = |verdict: &ProbeResult| {
-            set_preparation(ProbeEvent::Ready(verdict.is_ok()));
+            report(ProbeEvent::Ready(verdict.is_ok()));
             false
         };
         _ = probe_until(readiness, target, tell).await; // never returns
@@ -48,7 +48,7 @@ pub(crate) async fn probe(container: &Container, target: &Target, findings: &Unb
     let liveness = async {
         let Some(liveness) = &container.liveness_probe else { return };
         if let Err(message) = probe_until(liveness, target, ProbeResult::is_err).await {
-            set_preparation(ProbeEvent::Unhealthy(format!("liveness probe: {message}")));
+            report(ProbeEvent::Unhealthy(format!("liveness probe: {message}")));
         }
     };
     futures::join!(readiness, liveness);

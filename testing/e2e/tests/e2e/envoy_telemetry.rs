@@ -93,7 +93,8 @@ fn metrics_exposition_follows_its_settings() {
         assert!(world.metrics().contains(metric));
     }
     for engine in [ours, envoy] {
-        let world = ConfiguredGateway::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
+        let world =
+            ConfiguredGateway::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
         let status = |path| world.running.admin_get(path).unwrap().status;
         assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
     }

@@ -5,7 +5,7 @@ mod message;
 use std::time::SystemTime;
 
 use portcullis_e2e::governed::{COLLECTOR, ConfiguredGateway, tracing};
-use portcullis_e2e::{Collector, CollectedRequest, http, manifests, ports};
+use portcullis_e2e::{CollectedRequest, Collector, http, manifests, ports};
 
 use message::Message;
 
@@ -212,8 +212,11 @@ fn a_proxy_flushes_on_shutdown() {
 #[test]
 fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();
-    let served =
-        ConfiguredGateway::by(None, &logging(&format!("{COLLECTOR}, {SINK_SETTINGS}")), &collector.backend("collector"));
+    let served = ConfiguredGateway::by(
+        None,
+        &logging(&format!("{COLLECTOR}, {SINK_SETTINGS}")),
+        &collector.backend("collector"),
+    );
     let mut open = http::Connection::open(served.address).unwrap();
     open.send(b"POST /x/long HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n").unwrap();
     let has_new_key = || {

@@ -6,6 +6,7 @@ use portcullis_model::{
     HeaderMatch, HeaderName, ListenerFilters, ListenerId, Origin, Pattern, Port, QueryMatch, Redirect,
     RouteOrder, RuleId, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
+use portcullis_testkit::ListenerBuilder;
 
 use super::*;
 
@@ -50,20 +51,11 @@ fn listener(
         rules,
     };
     let owner = origin("Gateway", "web");
-    Arc::new(Listener {
-        id: ListenerId { gateway: owner.clone(), owner, name: "l".into() },
-        port: 80,
-        hostname: HostPattern::parse(hostname),
-        protocol,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: vec![Arc::new(route)].into(),
-        grpc_routes: Default::default(),
-    })
+    ListenerBuilder::new(owner, "l")
+        .hostname(hostname)
+        .protocol(protocol)
+        .routes(vec![Arc::new(route)])
+        .build()
 }
 
 fn model(addresses: &[IpAddr], listeners: Vec<Arc<Listener>>) -> Model {

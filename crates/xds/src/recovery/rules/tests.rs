@@ -10,6 +10,7 @@ use portcullis_model::{
     ListenerId, ListenerProtocol, Match, Model, PathMatch, Pattern, Port, Route, RouteOrder, Target,
     Timeouts, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
+use portcullis_testkit::ListenerBuilder;
 use proptest::prelude::*;
 
 use super::*;
@@ -138,23 +139,10 @@ fn routes(all: &[Like]) -> Vec<Arc<Route>> {
 /// Translates these rules into a route table.
 pub(in crate::recovery) fn table(all: &[Like]) -> Arc<Resource> {
     let gateway = origin("Gateway", "web".to_owned());
-    let listener = Listener {
-        id: ListenerId { gateway: gateway.clone(), owner: gateway, name: "http".into() },
-        port: 80,
-        hostname: HostPattern::Any,
-        protocol: ListenerProtocol::Http,
-        filters: ListenerFilters::default(),
-        client_certificate: None,
-        backend_tls: None,
-        route_order: RouteOrder::default(),
-        access_logs: Arc::default(),
-        tuning: Arc::default(),
-        routes: routes(all).into(),
-        grpc_routes: Default::default(),
-    };
+    let listener = ListenerBuilder::new(gateway, "http").routes(routes(all)).build();
     let mut model = Model::default();
     let address = BindAddress { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 80, transport: Transport::Tcp };
-    model.ports.insert(address, Arc::new(Port { listeners: vec![Arc::new(listener)].into() }));
+    model.ports.insert(address, Arc::new(Port { listeners: vec![listener].into() }));
     for key in all.iter().filter_map(|like| backend(*like)).map(|name| cluster(&name)) {
         let known = Arc::new(Cluster::new(key.clone(), None));
         Arc::make_mut(&mut model.clusters).insert(key, known);

@@ -143,7 +143,7 @@ fn https_listeners_do_not_multiply_hostnames() {
 #[test]
 fn https_listeners_do_not_multiply_client_cas() {
     let trusting = |cas: usize| {
-        let ca = |_| rcgen::generate_simple_self_signed(vec!["ca.test".to_owned()]).unwrap().cert.pem();
+        let ca = |_| CertAndKey::self_signed(&["ca.test"]).certificate;
         let bundle = CaBundle::parse(origin("ConfigMap", 1), (0..cas).map(ca).collect::<String>().as_bytes());
         let authorities = Arc::new(CaSet::new(vec![Arc::new(bundle.unwrap())]).unwrap());
         bytes(https_listeners(

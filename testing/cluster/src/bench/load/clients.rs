@@ -117,8 +117,8 @@ impl Clients {
     pub(super) async fn end(self) -> (u64, Vec<String>) {
         self.ends.store(true, Ordering::Relaxed);
         let mut wrong = Vec::new();
-        for run_client in self.tasks {
-            match run_client.await {
+        for task in self.tasks {
+            match task.await {
                 Ok(seen) => wrong.extend(seen),
                 Err(panic) => wrong.push(panic.to_string()),
             }

@@ -125,12 +125,12 @@ mod tests {
             service("e", &json!({"type": "LoadBalancer", "loadBalancerClass": "x"}), None),
             service("f", &json!({"type": "ClusterIP"}), Some("10.98.0.6")),
         ];
-        let events: Vec<String> = allocator
+        let changes: Vec<String> = allocator
             .update(services.iter())
             .into_iter()
             .map(|((_, name), ip)| format!("{name} {}", ip.map_or_else(String::new, |ip| ip.to_string())))
             .collect();
-        assert_eq!(events, ["a 10.98.0.2", "c 10.98.0.5", "f "]);
+        assert_eq!(changes, ["a 10.98.0.2", "c 10.98.0.5", "f "]);
         assert_eq!(allocator.address(&services[1]), Some(Ipv4Addr::new(10, 98, 0, 1)));
     }
 }

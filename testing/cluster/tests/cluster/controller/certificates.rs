@@ -2,8 +2,7 @@
 
 use std::{sync::Arc, time::Duration, time::Instant};
 
-use portcullis_testkit::CertAndKey;
-use portcullis_testkit::wait_for_async;
+use portcullis_testkit::{CertAndKey, wait_for_async};
 use rustls::{
     ClientConfig, ConfigBuilder, RootCertStore,
     client::{Resumption, WantsClientCert},

@@ -30,7 +30,7 @@ async fn the_standby_takes_over_from_a_leader_killed_while_writing() {
     let mut audit = Audit::default();
     audit.new_events(&fixture.cluster);
     let many = BulkRoutes::of(&fixture);
-    let midst = eventually_written(&mut audit, &fixture);
+    let midst = wait_for_some_writes(&mut audit, &fixture);
     tokio::join!(many.create(0..300), midst);
     fixture.cluster.kill(CONTROLLER);
     let killed = Instant::now();
@@ -50,7 +50,7 @@ async fn the_standby_takes_over_from_a_leader_killed_while_writing() {
 }
 
 /// Waits until some of the statuses are written.
-async fn eventually_written(audit: &mut Audit, fixture: &Fixture) {
+async fn wait_for_some_writes(audit: &mut Audit, fixture: &Fixture) {
     let mut written = 0;
     wait_for_async("some statuses are written", async || {
         written += audit.writes(&fixture.cluster).len();

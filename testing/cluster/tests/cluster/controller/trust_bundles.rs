@@ -1,7 +1,6 @@
 //! CAs from ClusterTrustBundles (GEP-5075), which the official suite does not test.
 
-use portcullis_testkit::wait_for_async;
-use portcullis_testkit::{CertAndKey, TestCa};
+use portcullis_testkit::{CertAndKey, TestCa, wait_for_async};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

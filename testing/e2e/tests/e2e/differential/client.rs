@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
-use portcullis_e2e::http::{Response, Connection};
+use portcullis_e2e::http::{Connection, Response};
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::differential::expected::Expected;
@@ -60,7 +60,11 @@ impl<'s> Client<'s> {
         Connection::over(Box::new(StreamOwned::new(tls.unwrap(), stream)))
     }
 
-    fn ask_over(&mut self, mut connection: Connection<Box<dyn Stream>>, request: &Request) -> Option<Response> {
+    fn ask_over(
+        &mut self,
+        mut connection: Connection<Box<dyn Stream>>,
+        request: &Request,
+    ) -> Option<Response> {
         connection.send(request.text().as_bytes()).ok()?;
         let answer = connection.receive(request.method).ok()?;
         if !answer.header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close")) {

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use portcullis_e2e::TestCa;
-use portcullis_e2e::http::{self, Response, Connection};
+use portcullis_e2e::http::{self, Connection, Response};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
