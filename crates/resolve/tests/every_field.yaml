@@ -21,7 +21,7 @@ rows:
   native: "cases: backendTLS.clientCertificateRef is the default client certificate of a Gateway"
   envoy: "cases: backendTLS.clientCertificateRef is the default client certificate of a Gateway"
 - fields: [backendTLS.minVersion, backendTLS.maxVersion, backendTLS.ciphers, backendTLS.ecdhCurves, backendTLS.signatureAlgorithms, backendTLS.alpnProtocols]
-  native: "backend tls: backends_are_offered_what_the_envoy_proxy_says"
+  native: "backend tls: backends_are_offered_the_configured_parameters"
   envoy: "backend tls: envoy_offers_the_same"
 - fields: [backendTLS.fingerprints]
   native: PC0352
@@ -36,14 +36,14 @@ rows:
   native: "options: settings_say_what_no_option_says"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
-  envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
+  envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
   envoy fleets: "fleets: Deployment settings"
 - fields: [dynamicModules, lua, luaValidation]
   native: PC0350
   envoy: PC0353
 - fields: [extraArgs]
   native: PC0350
-  envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
+  envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
   envoy fleets: "fleets: Deployment settings"
 - fields: [filterOrder]
   native: "tuning: filterOrder reaches the model on the native engine too, and a cycle is InvalidParameters"
@@ -60,7 +60,7 @@ rows:
   native: "log: the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
-  envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
+  envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
   envoy fleets: "fleets: Deployment settings"
 - fields: [mergeBackends]
   native: PC0355
@@ -137,20 +137,20 @@ rows:
   native: "options: settings_say_what_no_option_says"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
-  envoy: "process: an_envoy_is_started_and_ends_as_its_envoy_proxy_says"
+  envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
   envoy fleets: "fleets: Deployment settings"
 - fields: [telemetry.accessLog.disable]
   native: &disabled "cases: access logs follow the EnvoyProxy's settings, and default to JSON on standard output"
   envoy: *disabled
 - fields: ["telemetry.accessLog.settings[].format", "telemetry.accessLog.settings[].sinks[].file", "telemetry.accessLog.settings[].sinks[].type"]
-  native: "access logs: lines_are_as_their_formats_say"
+  native: "access logs: lines_follow_their_configured_formats"
   envoy: "access logs: envoy_writes_the_same_lines"
 - fields: ["telemetry.accessLog.settings[].type"]
   native: *disabled
-  envoy: "access logs: envoy_writes_what_is_chosen"
+  envoy: "access logs: envoy_logs_only_matching_requests"
 - fields: ["telemetry.accessLog.settings[].matches"]
   native: PC0352
-  envoy: "access logs: envoy_writes_what_is_chosen"
+  envoy: "access logs: envoy_logs_only_matching_requests"
 - fields: ["telemetry.accessLog.settings[].sinks[].als"]
   native: PC0352
   envoy: &sent "telemetry: access_logs_are_sent_to_services"
@@ -176,8 +176,8 @@ rows:
   native: PC0352
   envoy: PC0352
 - fields: [telemetry.metrics.sinks]
-  native: "open telemetry: metrics_are_sent_as_totals_or_as_differences"
-  envoy: "open telemetry: metrics_are_sent_as_totals_or_as_differences"
+  native: "open telemetry: metrics_are_exported_as_cumulative_or_delta"
+  envoy: "open telemetry: metrics_are_exported_as_cumulative_or_delta"
 - fields: ["telemetry.metrics.sinks[].openTelemetry.backendRefs[].weight"]
   native: "tuning: metrics go to the first backend of each sink that can be used"
   envoy: "tuning: metrics go to the first backend of each sink that can be used"
@@ -201,7 +201,7 @@ rows:
   envoy: PC0352
 - fields: ["telemetry.accessLog.settings[].sinks[].als.http"]
   native: PC0352 above
-  envoy: "telemetry: what_is_asked_of_an_envoy_can_be_shown"
+  envoy: "telemetry: telemetry_configuration_can_be_printed"
 - fields: ["telemetry.accessLog.settings[].sinks[].als.http.requestHeaders"]
   native: PC0352 above
   envoy: *sent
@@ -210,31 +210,31 @@ rows:
   envoy: PC0353
 - fields: [telemetry.metrics.enableVirtualHostStats, telemetry.metrics.enablePerEndpointStats, telemetry.metrics.enableRequestResponseSizesStats]
   native: PC0352
-  envoy: "telemetry: statistics_are_those_that_are_asked_for"
+  envoy: "telemetry: only_enabled_statistics_exist"
 - fields: [telemetry.metrics.enableGRPCStats]
   native: PC0352
-  envoy: "telemetry: filters_are_where_they_are_moved"
+  envoy: "telemetry: filter_order_moves_filters"
 - fields: [telemetry.metrics.matches]
   native: PC0352
-  envoy: "telemetry: metrics_are_those_that_are_chosen"
+  envoy: "telemetry: only_matching_metrics_are_kept"
 - fields: [telemetry.metrics.prometheus]
-  native: "telemetry: metrics_are_told_as_is_said"
-  envoy: "telemetry: metrics_are_told_as_is_said"
+  native: "telemetry: metrics_exposition_follows_its_settings"
+  envoy: "telemetry: metrics_exposition_follows_its_settings"
 - fields: [telemetry.metrics.prometheus.compression.brotli, telemetry.metrics.prometheus.compression.zstd]
   native: &lacking "tuning: Envoy-only telemetry formats are reported"
-  envoy: "telemetry: metrics_are_told_as_is_said"
+  envoy: "telemetry: metrics_exposition_follows_its_settings"
 - fields: [telemetry.requestID]
   native: PC0352
-  envoy: "telemetry: identifiers_say_and_decide_whether_requests_are_traced"
+  envoy: "telemetry: request_ids_mark_and_decide_tracing"
 - fields: [telemetry.tracing.provider, telemetry.tracing.customTags, telemetry.tracing.spanName, telemetry.tracing.tags]
-  native: "open telemetry: spans_tell_what_is_asked_for"
-  envoy: "open telemetry: spans_tell_what_is_asked_for"
+  native: "open telemetry: spans_have_the_configured_attributes"
+  envoy: "open telemetry: spans_have_the_configured_attributes"
 - fields: [telemetry.tracing.provider.zipkin]
   native: *lacking
   envoy: "telemetry: spans_go_to_zipkin"
 - fields: [telemetry.tracing.samplingRate]
-  native: "open telemetry: requests_are_traced_by_their_shares"
-  envoy: "open telemetry: requests_are_traced_by_their_shares"
+  native: "open telemetry: requests_are_traced_at_the_sampling_rate"
+  envoy: "open telemetry: requests_are_traced_at_the_sampling_rate"
 - fields: [telemetry.tracing.clientSamplingFraction, telemetry.tracing.samplingFraction, telemetry.tracing.overallSamplingFraction]
   native: "tuning: random, client and overall sampling rates"
   envoy: "tuning: random, client and overall sampling rates"
