@@ -6,9 +6,8 @@ use std::sync::Arc;
 use portcullis_ads::{ResourceType, Snapshot};
 use portcullis_model::{
     Action, Age, BindAddress, Cluster, ClusterKey, Endpoint, EndpointAddress, Endpoints, EndpointsKey,
-    Forward, HostPattern, Listener, ListenerFilters, ListenerId, ListenerProtocol, Match, Model, Origin,
-    PathMatch, Port, Route, RouteOrder, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol,
-    WeightedBackend,
+    Forward, HostPattern, Listener, Match, Model, Origin, PathMatch, Port, Route, Rule, RuleId, Target,
+    Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
 use portcullis_testkit::ListenerBuilder;
 

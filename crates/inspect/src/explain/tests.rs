@@ -4,13 +4,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, Age, AuthProtocol, BindAddress, Certificate, Cluster, ClusterKey, Cors, Endpoint,
-    EndpointAddress, EndpointState, Endpoints, EndpointsKey, ExternalAuth, Failure, FailureReason, Filter,
-    FilterMove, FilterPlace, Forward, HeaderMatch, HeaderModifier, HeaderName, HeaderValue, HostPattern,
-    Hostname, Listed, Listener, ListenerFilters, ListenerId, ListenerProtocol, Locality, Match, Model,
-    Origin, OriginPattern, Origins, PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl,
-    Route, RouteOrder, Rule, RuleId, Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol,
-    ValueMatch, WeightedBackend,
+    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Cors, Endpoint, EndpointAddress,
+    EndpointState, Endpoints, EndpointsKey, ExternalAuth, Failure, FailureReason, Filter, FilterMove,
+    FilterPlace, Forward, HeaderMatch, HeaderModifier, HeaderName, HeaderValue, HostPattern, Hostname,
+    Listed, Listener, ListenerFilters, ListenerProtocol, Locality, Match, Model, Origin, OriginPattern,
+    Origins, PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl, Route, Rule, RuleId,
+    Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};

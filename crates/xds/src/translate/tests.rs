@@ -8,9 +8,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use portcullis_model::{
     Action, Age, Certificate, Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointsKey, Forward,
-    Hostname, Listener, ListenerFilters, ListenerId, ListenerProtocol, Match, PathMatch, Route, RouteOrder,
-    Rule, RuleId, Target, Timeouts, TlsOptions, Trust, UpstreamName, UpstreamProtocol, UpstreamTls,
-    WeightedBackend,
+    Hostname, Listener, ListenerId, ListenerProtocol, Match, PathMatch, Route, Rule, RuleId, Target,
+    Timeouts, TlsOptions, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, WeightedBackend,
 };
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 

@@ -3,8 +3,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portcullis_model::{
     Age, ClusterKey, Endpoint, EndpointAddress, Endpoints, EndpointsKey, Failure, FailureReason, Forward,
-    HeaderMatch, HeaderName, ListenerFilters, ListenerId, Origin, Pattern, Port, QueryMatch, Redirect,
-    RouteOrder, RuleId, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
+    HeaderMatch, HeaderName, Origin, Pattern, Port, QueryMatch, Redirect, RuleId, Timeouts, Transport,
+    UpstreamProtocol, WeightedBackend,
 };
 use portcullis_testkit::ListenerBuilder;
 

@@ -6,9 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use portcullis_ads::ResourceType;
 use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, EndpointsKey, ExternalAuth, Failure,
-    FailureReason, Filter, Forward, HeaderMatch, HeaderName, HostPattern, Listener, ListenerFilters,
-    ListenerId, ListenerProtocol, Match, Model, PathMatch, Pattern, Port, Route, RouteOrder, Target,
-    Timeouts, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
+    FailureReason, Filter, Forward, HeaderMatch, HeaderName, HostPattern, Match, Model, PathMatch, Pattern,
+    Port, Route, Target, Timeouts, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
 use portcullis_testkit::ListenerBuilder;
 use proptest::prelude::*;
