@@ -1,22 +1,22 @@
-//! [`Told`]: reports that stand until others take their place.
+//! A set of reports that is replaced as a whole.
 
 use std::collections::BTreeMap;
 
 use portcullis_store::{Change, Report, ReportKey};
 
-/// The reports that somebody makes at present.
+/// The current reports of one source.
 #[derive(Debug, Default)]
 pub(crate) struct Told {
     reports: BTreeMap<ReportKey, Report>,
 }
 
 impl Told {
-    /// What is reported under a key.
+    /// The report with this key.
     pub(crate) fn get(&self, key: &ReportKey) -> Option<&Report> {
         self.reports.get(key)
     }
 
-    /// Has these stand from now on, and no others; gives what is told otherwise than before.
+    /// Replaces all reports. Returns the differences as store changes.
     pub(crate) fn renew(&mut self, reports: impl IntoIterator<Item = Report>) -> Vec<Change> {
         let reports: BTreeMap<ReportKey, Report> =
             reports.into_iter().map(|report| (report.key(), report)).collect();

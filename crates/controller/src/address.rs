@@ -1,19 +1,19 @@
-//! Addresses of this machine.
+//! Local IP addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener};
 use std::sync::Arc;
 
-/// Where Gateways that ask for no address are served: where `--bind` says, or everywhere.
+/// The addresses of Gateways that request none: those in `bind`, or the wildcard addresses if it is empty.
 pub(crate) fn default_addresses(bind: &[IpAddr]) -> Arc<[IpAddr]> {
     if !bind.is_empty() {
         return bind.into();
     }
     let everywhere = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-    // A machine without IPv6 has no IPv6 address to fail on.
+    // Skip a family that the machine lacks, so that it is not reported as a bind failure.
     everywhere.into_iter().filter(|ip| TcpListener::bind((*ip, 0)).is_ok()).collect()
 }
 
-/// Where this machine finds what listens at an address: what listens everywhere, at loopback.
+/// The address at which a local client reaches a socket bound to `ip`: loopback for a wildcard address.
 pub fn reachable(ip: IpAddr) -> IpAddr {
     match ip {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_listens_everywhere_is_found_at_loopback() {
+    fn a_wildcard_address_is_reached_on_loopback() {
         assert_eq!(reachable(Ipv4Addr::UNSPECIFIED.into()), IpAddr::from(Ipv4Addr::LOCALHOST));
         assert_eq!(reachable(Ipv6Addr::UNSPECIFIED.into()), IpAddr::from(Ipv6Addr::LOCALHOST));
         let one = IpAddr::from([192, 0, 2, 1]);
@@ -35,7 +35,7 @@ mod tests {
     }
 
     #[test]
-    fn bind_says_where_and_without_it_everywhere_is_meant() {
+    fn the_default_is_the_wildcard_address_unless_bind_is_given() {
         let one = IpAddr::from([192, 0, 2, 1]);
         assert_eq!(*default_addresses(&[one]), [one]);
         assert!(default_addresses(&[]).contains(&Ipv4Addr::UNSPECIFIED.into()));

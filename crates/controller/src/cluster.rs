@@ -1,5 +1,5 @@
-//! `portcullis controller`: a cluster's objects to the store, resolution to the data plane in this process or to fleets
-//! of proxies, statuses and addresses back to the cluster.
+//! The Kubernetes controller: it watches a cluster, configures an embedded proxy or fleets of proxies, and writes
+//! back statuses and addresses.
 
 mod config;
 mod fleets;
@@ -73,7 +73,7 @@ impl ClusterController {
         let mut work = Work::new(&self.addresses, false, engine, data_plane, client, election.leading());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
         let ended = work.until_told(&mut engines, &mut signals).await;
-        // Another controller may write while this one drains.
+        // Release the lease first, so that another controller can write while this one drains.
         election.end().await;
         drop((work, locating));
         ended?;
@@ -88,7 +88,7 @@ impl ClusterController {
     pub async fn run_fleets(&self, config: &FleetConfig, options: ProxyOptions) -> Result<(), Failure> {
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
-        // It serves nothing but this process's health and metrics.
+        // This proxy only serves the controller's own health and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, Inherited::default())?;
         let election = LeaderElection::start(client.clone(), self.candidate.clone());
@@ -111,8 +111,8 @@ impl ClusterController {
     }
 }
 
-/// Tells the proxy in which zone it is, as soon as the API server does, unless that is told by an option; until it
-/// is dropped.
+/// Looks up the node's zone in the background and passes it to the proxy, unless the zone is configured. Dropping
+/// the result cancels the lookup.
 fn locate(locality: Locality, client: &Client, proxy: &Arc<ProxyHandle>) -> JoinSet<()> {
     let mut locating = JoinSet::new();
     let Locality { zone: None, node: Some(node) } = locality else { return locating };
@@ -124,18 +124,18 @@ fn locate(locality: Locality, client: &Client, proxy: &Arc<ProxyHandle>) -> Join
     locating
 }
 
-/// What serves, and what it says.
+/// The data plane, and the channel of its reports.
 enum Engines {
     Embedded(Arc<ProxyHandle>, mpsc::UnboundedReceiver<Report>),
     Fleets {
-        /// Serves what is about this process's health.
+        /// Serves the controller's admin endpoint.
         health: Arc<ProxyHandle>,
         fleets: Arc<Fleets>,
         changes: mpsc::UnboundedReceiver<Vec<Change>>,
     },
 }
 
-/// What an engine says.
+/// A report from the data plane.
 enum Said {
     Report(Report),
     Changes(Vec<Change>),
@@ -149,14 +149,14 @@ impl Engines {
         }
     }
 
-    /// Says that all of the cluster is read.
+    /// Marks the controller ready once the initial sync is complete.
     fn begin(&self) {
         if let Self::Fleets { health, .. } = self {
             health.apply(&Arc::default());
         }
     }
 
-    /// What is seen of a fleet in the cluster, as changes.
+    /// Converts the observed status of a fleet's Kubernetes objects to store changes.
     fn see(&self, news: &FleetStatus) -> Vec<Change> {
         match self {
             Self::Embedded(..) => Vec::new(),
@@ -172,16 +172,16 @@ impl Engines {
     }
 }
 
-/// Everybody who has to hear of a change in a cluster.
+/// The event loop, and everything that reacts to a change in the cluster.
 struct Work {
     feed: Feed,
     control: Control,
     statuses: Statuses,
     gateways: Gateways,
-    /// What fleets are made of, where there are any.
+    /// The Kubernetes objects of fleets, in fleet mode.
     objects: Option<Objects>,
     leading: watch::Receiver<bool>,
-    /// What was read before all was: nothing is served or said before it is whole.
+    /// Changes buffered until the initial sync is complete; nothing is served or written before that.
     gathered: Option<Vec<Change>>,
 }
 
@@ -225,7 +225,7 @@ impl Work {
                     }
                 }
                 overdue = self.statuses.overdue() => self.statuses.want(&self.control, overdue),
-                // Whoever leads now has to look at everything.
+                // A new leader must recheck everything.
                 Ok(()) = self.leading.changed() => self.settle(Vec::new(), true).await?,
                 news = news(&mut self.objects) => self.settle(engines.see(&news), false).await?,
                 report = self.gateways.published() => {
@@ -249,8 +249,8 @@ impl Work {
         self.settle(changes, reallot).await
     }
 
-    /// Takes changes, and lets those hear of them that they concern. What is allotted because of them belongs to
-    /// them, so that no Gateway is judged without the address that it is about to get.
+    /// Applies changes and publishes the results. Addresses are allocated in the same step, so that no Gateway is
+    /// resolved without the address it is about to get.
     async fn settle(&mut self, changes: Vec<Change>, anew: bool) -> Result<(), Failure> {
         if let Some(gathered) = &mut self.gathered {
             gathered.extend(changes);
@@ -277,7 +277,7 @@ impl Work {
     }
 }
 
-/// What is seen of a fleet next; never where there are none.
+/// The next fleet status. Never completes in embedded mode.
 async fn news(objects: &mut Option<Objects>) -> FleetStatus {
     match objects {
         Some(objects) => objects.news().await,

@@ -1,4 +1,4 @@
-//! Statuses as a cluster would hold them: with the time of each condition's last transition, and what changed.
+//! Tracks conditions as a cluster would store them, with `lastTransitionTime`, and detects their transitions.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ pub struct Item {
     pub status: Value,
 }
 
-/// Whether a condition is as one wishes it. Those that the Gateway API, or we, define as "True only while something is
-/// wrong" are wished away.
+/// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
+/// `False`.
 pub fn is_good(kind: &str, status: &str) -> bool {
     let wrong_while_true = matches!(
         kind,
@@ -33,13 +33,13 @@ pub fn is_good(kind: &str, status: &str) -> bool {
     status == if wrong_while_true { "False" } else { "True" }
 }
 
-/// The time as conditions have it: whole seconds.
+/// The current time as conditions store it, in whole seconds.
 pub(crate) fn now() -> String {
     let now = Timestamp::now();
     now.round(Unit::Second).unwrap_or(now).to_string()
 }
 
-/// A status as the API has it.
+/// A status in the API's JSON form.
 pub(crate) fn status_json(status: &Status) -> Value {
     let json = match status {
         Status::GatewayClass(status) => serde_json::to_value(status),
@@ -61,20 +61,21 @@ pub fn snapshot(resolved: &Resolved) -> Vec<Item> {
     statuses.items()
 }
 
-/// Lists of a status whose entries have conditions of their own, and the field that tells the entries apart.
+/// The status lists whose entries have their own conditions, each with the field that identifies an entry.
 const PARTS: [(&str, &str); 3] =
     [("listeners", "name"), ("parents", "parentRef"), ("ancestors", "ancestorRef")];
 
 /// The latest status of each object.
 #[derive(Debug, Default)]
 pub(crate) struct Statuses {
-    /// They may be thousands: a listener without a hostname overlaps with every ListenerSet of its port.
+    /// Packed, because there can be thousands: a listener without a hostname overlaps with every ListenerSet on its
+    /// port.
     latest: BTreeMap<ObjectKey, PackedJson>,
-    /// What conditions were that are `Unknown` now, by object, part and type.
+    /// The last `True` or `False` of each condition that is now `Unknown`, by object, part and type.
     definite: BTreeMap<(ObjectKey, String, String), String>,
 }
 
-/// A condition that is new, or has another status or reason than before.
+/// A condition that is new, or whose status or reason changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Flip {
     /// The object.
@@ -85,17 +86,17 @@ pub(crate) struct Flip {
     pub(crate) condition: String,
     /// `True`, `False` or `Unknown`.
     pub(crate) status: String,
-    /// Why, in a word.
+    /// The condition's reason.
     pub(crate) reason: String,
-    /// Why, in a sentence.
+    /// The condition's message.
     pub(crate) message: String,
-    /// `True` or `False`, whichever it was last, if the condition has been there since.
+    /// Its last `True` or `False`, if it has existed ever since.
     pub(crate) before: Option<String>,
 }
 
 impl Statuses {
-    /// Takes an object's status, or that it has none any more; gives what flipped. `lastTransitionTime` moves only
-    /// where a condition's status does (KEP-1623).
+    /// Sets or removes an object's status, and returns its transitions. `lastTransitionTime` changes only when a
+    /// condition's status does (KEP-1623).
     pub(crate) fn update(&mut self, object: &ObjectKey, status: Option<Value>, now: &str) -> Vec<Flip> {
         let Some(mut status) = status else {
             self.latest.remove(object);
@@ -120,8 +121,8 @@ impl Statuses {
         flips
     }
 
-    /// The same for who wants to know only what goes wrong and what is mended: routes and ListenerSets, the many, are
-    /// remembered only from when something is wrong with them until all is well.
+    /// Like [`Self::update`], for callers that only need failures and recoveries. Routes and ListenerSets are
+    /// numerous, so they are only stored while unhealthy.
     pub(crate) fn follow(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Flip> {
         let is_well = |condition: &Condition| is_good(&condition.condition_type, condition.status.as_str());
         let may_be_well =
@@ -136,7 +137,7 @@ impl Statuses {
         flips
     }
 
-    /// What can be told again is compared with what was told last, not with the pause between.
+    /// Compares a condition that leaves `Unknown` with its last `True` or `False`.
     fn see_through_unknown(&mut self, flip: &mut Flip) {
         let key = (flip.object.clone(), flip.part.clone(), flip.condition.clone());
         let definite = self.definite.remove(&key);
@@ -150,14 +151,14 @@ impl Statuses {
         }
     }
 
-    /// All of them, by kind, namespace and name.
+    /// All statuses, ordered by kind, namespace and name.
     pub(crate) fn items(&self) -> Vec<Item> {
         let items = self.latest.iter();
         items.map(|(object, status)| Item { object: object.clone(), status: status.value() }).collect()
     }
 }
 
-/// Whether it is the status of a route or ListenerSet, all of whose conditions are so.
+/// Whether this is the status of a route or ListenerSet, and all its conditions satisfy `predicate`.
 fn is_one_of_many_with(status: Option<&Status>, is_so: impl Fn(&Condition) -> bool) -> bool {
     match status {
         Some(Status::Route(route)) => route.parents.iter().flat_map(|parent| &parent.conditions).all(is_so),
@@ -168,7 +169,8 @@ fn is_one_of_many_with(status: Option<&Status>, is_so: impl Fn(&Condition) -> bo
     }
 }
 
-/// Gives each condition of `after` the time of its last transition and tells which differ from `before`.
+/// Sets `lastTransitionTime` on each condition of `after`, and calls `on_change` for those that differ from
+/// `before`.
 fn settle(
     before: Option<&Value>,
     after: &mut Value,
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_transition_time_moves_only_when_the_status_flips() {
+    fn the_transition_time_changes_only_with_the_status() {
         let gateway = ObjectKey::new(Kind::Gateway, "edge", "web");
         let mut statuses = Statuses::default();
         let flips = statuses.update(&gateway, Some(status("True", "Accepted")), "1");
@@ -254,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_is_remembered_from_its_fault_until_it_is_mended() {
+    fn a_route_is_stored_only_while_it_is_unhealthy() {
         let (route, mut statuses) = (ObjectKey::new(Kind::HttpRoute, "edge", "web"), Statuses::default());
         let seen = ["True", "False", "False", "True", "True"].map(|accepted| {
             let conditions = json!([{"type": "Accepted", "status": accepted, "reason": "R", "message": "m"}]);
@@ -266,9 +268,9 @@ mod tests {
         assert_eq!(seen, [(0, 0), (1, 1), (0, 1), (1, 0), (0, 0)]);
     }
 
-    /// A listener that recovers is Unknown until its port is bound, and its recovery is news all the same.
+    /// A recovering listener is Unknown until its port is bound, and its recovery must still be logged.
     #[test]
-    fn a_flip_from_unknown_tells_what_was_before_that() {
+    fn a_transition_from_unknown_reports_the_status_before_that() {
         let gateway = ObjectKey::new(Kind::Gateway, "edge", "web");
         let mut statuses = Statuses::default();
         let mut before = |accepted, reason| {

@@ -1,4 +1,5 @@
-//! An Envoy as the data plane of `run --envoy`: models become its resources, and what it says of them becomes reports.
+//! A local Envoy as the engine of `run --envoy`: models are translated to xDS, and its ACKs and NACKs become
+//! reports.
 
 pub mod bootstrap;
 pub(crate) mod log_relay;
@@ -24,7 +25,7 @@ use crate::reconciler::DataPlane;
 use log_relay::LogRelays;
 pub(crate) use process::{Running, Start};
 
-/// What Envoys are served by.
+/// The xDS server for the local Envoy.
 pub(crate) struct EnvoyPlane {
     server: Server,
     port_offset: u16,
@@ -32,11 +33,11 @@ pub(crate) struct EnvoyPlane {
     relays: Mutex<LogRelays>,
 }
 
-/// What an Envoy said.
+/// The channels of reports from Envoy.
 pub(crate) struct Said {
-    /// Of addresses.
+    /// Bind results.
     pub(crate) reports: UnboundedReceiver<Report>,
-    /// Of objects that it refuses.
+    /// Reports on the objects whose resources it rejected.
     pub(crate) refusals: UnboundedReceiver<Vec<Change>>,
 }
 
@@ -44,13 +45,13 @@ struct State {
     translator: Translator,
     refusals: Refusals,
     changes: UnboundedSender<Vec<Change>>,
-    /// Addresses that no listener can have, as they were reported.
+    /// The addresses already reported as out of range after the port offset.
     impossible: BTreeSet<BindAddress>,
     reports: UnboundedSender<Report>,
 }
 
 impl EnvoyPlane {
-    /// Begins with nothing to serve.
+    /// Starts with an empty configuration.
     pub(crate) fn new(settings: Settings) -> (Arc<Self>, Said) {
         let (server, events) = Server::new();
         let (reports, said) = unbounded_channel();
@@ -71,17 +72,17 @@ impl EnvoyPlane {
         )
     }
 
-    /// Where Envoys take their resources from.
+    /// The xDS server.
     pub(crate) fn server(&self) -> &Server {
         &self.server
     }
 
-    /// What takes the logs of the Envoy that may block.
+    /// The relays for Envoy's logs that could block it.
     fn relays(&self) -> MutexGuard<'_, LogRelays> {
         self.relays.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Writes what an Envoy that has ended logged last.
+    /// Writes the remaining log lines of an Envoy that has exited.
     pub(crate) async fn flush_logs(&self) {
         let relays = std::mem::take(&mut *self.relays());
         let _ = tokio::task::spawn_blocking(|| relays.finish()).await;
@@ -90,7 +91,7 @@ impl EnvoyPlane {
 
 impl DataPlane for EnvoyPlane {
     fn apply(&self, model: &Arc<Model>) {
-        // A panic half-way leaves the snapshot before, which the next model replaces.
+        // A panic during an update leaves the previous snapshot, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let snapshot = state.translator.update(&self.relays().model(model)).clone();
         let mut changes = state.refusals.publish(None, Some(&snapshot));
@@ -100,7 +101,7 @@ impl DataPlane for EnvoyPlane {
         let beyond = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
         let impossible: BTreeSet<BindAddress> = model.ports.keys().filter(beyond).copied().collect();
         for address in impossible.difference(&state.impossible) {
-            // Nobody may be interested any more.
+            // The control loop may have ended.
             let _ = state.reports.send(Report { address: *address, result: Err(BindFailure::PortTooHigh) });
         }
         state.impossible = impossible;
@@ -108,7 +109,7 @@ impl DataPlane for EnvoyPlane {
 }
 
 impl State {
-    /// Nobody may be interested any more.
+    /// Sends changes to the control loop, which may have ended.
     fn tell(&self, changes: Vec<Change>) {
         if !changes.is_empty() {
             let _ = self.changes.send(changes);
@@ -116,7 +117,7 @@ impl State {
     }
 }
 
-/// Makes reports of what Envoy says, and log lines of what it refuses.
+/// Converts xDS events to reports, and logs NACKs.
 async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, port_offset: u16) {
     while let Some(event) = events.recv().await {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -129,7 +130,7 @@ async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, 
     }
 }
 
-/// Logs what a proxy refuses.
+/// Logs a NACK.
 pub(crate) fn log_refusal(event: &Event) {
     match event {
         Event::Refused { reason: RefusalReason::Invalid, kind, resource, message, .. } => {
@@ -148,7 +149,7 @@ pub(crate) fn log_refusal(event: &Event) {
     }
 }
 
-/// What is said of addresses.
+/// The bind results in an event.
 fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
     match event {
         Event::Applied { kind: ResourceType::Listener, resources, .. } => {
@@ -161,7 +162,7 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
             let failure = match reason {
                 RefusalReason::CannotBind => bind_failure(message),
                 RefusalReason::Invalid => BindFailure::Other(message.to_string()),
-                RefusalReason::AccessLog => return Vec::new(), // it serves
+                RefusalReason::AccessLog => return Vec::new(), // the listener still serves
             };
             let address = address_of(&resource.name);
             address.map(|address| Report { address, result: Err(failure) }).into_iter().collect()
@@ -180,7 +181,7 @@ fn refused(kind: ResourceType, resource: &Resource, message: &str) {
     );
 }
 
-/// Why an address cannot be bound, by Envoy's words, which end in the system's.
+/// Classifies a bind error by Envoy's message, which ends with the operating system's.
 pub(crate) fn bind_failure(message: &str) -> BindFailure {
     let known = [
         ("Address already in use", BindFailure::InUse),
@@ -195,9 +196,9 @@ pub(crate) fn bind_failure(message: &str) -> BindFailure {
 mod tests {
     use super::*;
 
-    /// The words are those of Envoy 1.40.
+    /// The messages are those of Envoy 1.40.
     #[test]
-    fn envoys_words_become_causes() {
+    fn envoy_bind_errors_are_classified() {
         let words = |cause: &str| {
             format!("Error adding/updating listener(s) 0.0.0.0:80/tcp: cannot bind '0.0.0.0:80': {cause}")
         };

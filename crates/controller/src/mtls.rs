@@ -1,4 +1,4 @@
-//! By what controllers and proxies know each other, as each of them has it in a folder: `ca.crt`, `tls.crt`, `tls.key`.
+//! The certificate files for mTLS between controllers and proxies: `ca.crt`, `tls.crt` and `tls.key`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// How often it is looked whether files have changed.
+/// How often the files are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a folder holds.
+/// Reads the three files from a directory.
 pub(crate) fn read(folder: &Path) -> Result<Issued, String> {
     Issued::read(|name| {
         std::fs::read_to_string(folder.join(name)).map_err(|error| format!("{name}: {error}"))
     })
 }
 
-/// Whom its owner trusts.
+/// The trusted CAs.
 pub(crate) fn roots(own: &Issued) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(own.authorities.as_bytes()) {
@@ -31,19 +31,19 @@ pub(crate) fn roots(own: &Issued) -> Result<RootCertStore, String> {
     Ok(roots)
 }
 
-/// The certificates that its owner shows.
+/// The certificate chain to present.
 pub(crate) fn chain(own: &Issued) -> Result<Vec<CertificateDer<'static>>, String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(own.chain.as_bytes()).collect();
     chain.map_err(|error| format!("tls.crt: {error}"))
 }
 
-/// Their key.
+/// The private key.
 pub(crate) fn key(own: &Issued) -> Result<PrivateKeyDer<'static>, String> {
     PrivateKeyDer::from_pem_slice(own.key.as_bytes()).map_err(|error| format!("tls.key: {error}"))
 }
 
-/// Tells what is made of a folder's content whenever that becomes another, until nobody wants to know. `own` is what is
-/// known of it.
+/// Polls a directory and sends the result of `make` whenever its files change, until all receivers are dropped.
+/// `own` is the content already loaded.
 pub(crate) fn follow<T: Send + Sync + 'static>(
     folder: &Path,
     mut own: Option<Issued>,
@@ -67,7 +67,7 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
                     told.send_replace(Some(Arc::new(made)));
                     known = None;
                 }
-                // It may be between two files.
+                // The files may be in the middle of an update.
                 Err(problem) => {
                     if known.as_ref() != Some(&problem) {
                         let folder = folder.display();

@@ -1,4 +1,4 @@
-//! What proxies refuse, as it is told on the objects that it came from.
+//! Maps the resources that proxies reject (NACKs) to reports on the objects they were generated from.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -10,31 +10,31 @@ use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, RuleOverLi
 
 use crate::active_reports::Told;
 
-/// What of which proxy: `node.cluster`, `node.id`, type and name of the resource.
+/// Identifies a resource on a proxy: `node.cluster`, `node.id`, resource type and name.
 type Subject = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
 
-/// What is said of it, and on which objects.
+/// Error messages, each with the object to report it on.
 type Words = Vec<(Origin, Arc<str>)>;
 
-/// What is said on each object.
+/// Error messages by object.
 pub(crate) type Complaints = BTreeMap<Origin, BTreeSet<Arc<str>>>;
 
-/// What proxies refuse at present.
+/// The current NACKs.
 #[derive(Default)]
 pub(crate) struct Refusals {
-    /// Whole resources.
+    /// Rejected resources.
     refused: HashMap<Subject, Words>,
-    /// Rules of route tables, which serve without them.
+    /// Rules that were dropped from route tables, which serve without them.
     dropped: HashMap<Subject, Words>,
-    /// Rules that Envoys are not given, by `node.cluster`.
+    /// Rules that exceed Envoy's limits and are not sent, by `node.cluster`.
     over_limit: HashMap<Arc<str>, Words>,
-    /// What proxies of other controllers refuse.
+    /// The NACKs that other controllers received.
     elsewhere: Vec<Complaints>,
     told: Told,
 }
 
 impl Refusals {
-    /// Takes what a server says; gives what is told otherwise than before.
+    /// Handles an event of the xDS server. Returns the reports that changed.
     pub(crate) fn hear(&mut self, event: &Event) -> Vec<Change> {
         match event {
             Event::Refused { node, kind, resource, reason, message }
@@ -78,7 +78,8 @@ impl Refusals {
         self.tell()
     }
 
-    /// Nobody refuses what is there no more. `cluster`: whose snapshot it is; nothing where all have the same.
+    /// Forgets the NACKs of resources that are no longer in `snapshot`. `cluster` is the snapshot's fleet, or
+    /// `None` if all proxies share it.
     pub(crate) fn publish(&mut self, cluster: Option<&str>, snapshot: Option<&Snapshot>) -> Vec<Change> {
         if self.refused.is_empty() && self.dropped.is_empty() {
             return Vec::new();
@@ -93,7 +94,7 @@ impl Refusals {
         self.tell()
     }
 
-    /// Takes the rules that the Envoys of a `node.cluster` are not given; gives what is told otherwise than before.
+    /// Sets the rules of a `node.cluster` that exceed Envoy's limits. Returns the reports that changed.
     pub(crate) fn limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
         let words: Words =
             rules.into_iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
@@ -106,7 +107,7 @@ impl Refusals {
         self.tell()
     }
 
-    /// What the proxies of this process refuse.
+    /// The NACKs of this controller's own proxies.
     pub(crate) fn here(&self) -> Complaints {
         let mut said = Complaints::new();
         for (origin, words) in
@@ -117,7 +118,7 @@ impl Refusals {
         said
     }
 
-    /// Takes what those of other controllers refuse; gives what is told otherwise than before.
+    /// Sets the NACKs of other controllers. Returns the reports that changed.
     pub(crate) fn hear_of(&mut self, elsewhere: Vec<Complaints>) -> Vec<Change> {
         self.elsewhere = elsewhere;
         self.tell()
@@ -135,7 +136,7 @@ impl Refusals {
     }
 }
 
-/// What is said of a resource, before the proxy's own words.
+/// The prefix for the proxy's own error message.
 fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
     if reason == RefusalReason::AccessLog {
         return format!("Envoy serves {name} without an access log that it rejects");
@@ -144,14 +145,14 @@ fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
     format!("{who} refuses {} {name}", format!("{kind:?}").trim_start_matches("Native"))
 }
 
-/// What is said of a rule that is dropped, and on which object.
+/// The route and the message for a dropped rule.
 fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
     let DroppedRule { rule, message } = dropped;
     let words = format!("Dropped Rule: Envoy refuses spec.rules[{}]: {message}", rule.index);
     (rule.route.clone(), words.into())
 }
 
-/// The object of an origin.
+/// The key of the object that an origin names, if its kind is known.
 pub fn object(origin: &Origin) -> Option<ObjectKey> {
     let kind = Kind::ALL.iter().find(|kind| kind.as_str() == &*origin.kind)?;
     Some(ObjectKey::new(*kind, &origin.namespace, Arc::clone(&origin.name)))
@@ -182,9 +183,9 @@ mod tests {
         told.collect()
     }
 
-    /// What two Envoys refuse is told once, and until neither does.
+    /// A NACK from two Envoys is reported once, until neither has it.
     #[test]
-    fn a_refusal_is_told_until_nobody_refuses() {
+    fn a_nack_is_reported_until_no_proxy_has_it() {
         let node = |id: &str| Arc::new(Node { id: id.into(), cluster: "web".into(), version: "".into() });
         let refuse = |id: &str| Event::Refused {
             node: node(id),
@@ -207,9 +208,9 @@ mod tests {
         assert_eq!(told(&refusals.hear(&gone)), ["HTTPRoute/shop/cart is fine"]);
     }
 
-    /// A rule that is dropped is told on its route alone, until the table of which it is has it or is there no more.
+    /// A dropped rule is reported only on its route, until it is restored or its route table is removed.
     #[test]
-    fn a_dropped_rule_is_told_on_its_route() {
+    fn a_dropped_rule_is_reported_on_its_route() {
         let node = Arc::new(Node { id: "a".into(), cluster: "web".into(), version: "".into() });
         let route = Origin { kind: "HTTPRoute".into(), namespace: "shop".into(), name: "cart".into() };
         let rule = RuleId { route, index: 2, name: None };

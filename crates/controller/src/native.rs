@@ -1,4 +1,4 @@
-//! The data plane of this process: how it starts, reopens its logs and ends.
+//! The native proxy in this process: startup, log rotation and shutdown.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::Failure;
 use crate::signals::Signals;
 
-/// Starts the proxy, and a thread that hands on what it reports.
+/// Starts the proxy, and a thread that forwards its bind reports.
 pub(crate) fn start(
     options: ProxyOptions,
     inherited: Inherited,
@@ -32,7 +32,7 @@ pub(crate) fn start(
     Ok((Arc::new(proxy), receiver))
 }
 
-/// Resources need no signal; the access log does, when its file was moved away.
+/// Handles SIGHUP by reopening the access log. The configuration is watched and needs no signal.
 pub(crate) fn reload(proxy: &ProxyHandle) {
     match proxy.reopen_access_log() {
         Ok(true) => tracing::info!("the access log is reopened; resources are watched and need no reload"),
@@ -43,7 +43,7 @@ pub(crate) fn reload(proxy: &ProxyHandle) {
     }
 }
 
-/// Drains; a second signal cuts it short.
+/// Drains connections. A second signal aborts the drain.
 pub(crate) async fn end(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Signals) {
     tokio::select! {
         clean = draining(proxy, drain) => tracing::info!(clean = clean.unwrap_or(false), "drained"),
@@ -51,14 +51,15 @@ pub(crate) async fn end(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Si
     }
 }
 
-/// Drains on a thread, which is no task of the runtime, whose end would wait for it; says whether nothing was cut.
+/// Drains on a separate thread, because the runtime's shutdown would wait for a blocking task. The result is
+/// whether all connections finished.
 fn draining(proxy: &Arc<ProxyHandle>, drain: Drain) -> oneshot::Receiver<bool> {
     tracing::info!(connections = proxy.open_connections(), "draining; a second signal ends at once");
     let (done, drained) = oneshot::channel();
     let proxy = Arc::clone(proxy);
     std::thread::spawn(move || {
         let clean = proxy.drain(drain);
-        drop(proxy); // who lets go of it last waits for what its workers have left to tell, and nobody waits for this thread
+        drop(proxy); // the last owner waits for the workers to flush their telemetry, and nothing joins this thread
         done.send(clean)
     });
     drained

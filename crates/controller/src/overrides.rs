@@ -6,7 +6,7 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_fleet::cluster::Ending;
 use portcullis_proxy::Drain;
 
-/// Worker threads, at most: above the processors of any machine of today.
+/// The most worker threads: more than any current machine has CPUs.
 pub const MAX_WORKERS: usize = 1024;
 
 /// Settings that take precedence over an EnvoyProxy.
@@ -21,7 +21,7 @@ pub struct ProcessOverrides {
 }
 
 impl ProcessOverrides {
-    /// How it ends, unless settings say otherwise of what no option says.
+    /// The drain timing: from these overrides, else from the EnvoyProxy, else the defaults.
     pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
         let said = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
             let ending = Ending::of(Some(settings));
@@ -37,7 +37,7 @@ impl ProcessOverrides {
         }
     }
 
-    /// The worker threads that an option or settings ask for.
+    /// The number of worker threads: from these overrides, else from the EnvoyProxy.
     pub fn workers(&self, settings: Option<&EnvoyProxySpec>) -> Option<usize> {
         let said = || usize::try_from(settings?.concurrency?).ok().filter(|workers| *workers > 0);
         self.workers.or_else(said).map(|workers| workers.min(MAX_WORKERS))

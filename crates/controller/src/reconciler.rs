@@ -1,4 +1,4 @@
-//! What happens when something changes: the store, resolution, the proxy, the statuses, in this order.
+//! The reconcile step: a change goes through the store, resolution, the engine and the statuses, in this order.
 
 mod bind_errors;
 mod change_log;
@@ -19,9 +19,9 @@ use crate::echo::StandIns;
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{News, is_news};
 
-/// What serves the model.
+/// An engine that serves the model.
 pub(crate) trait DataPlane {
-    /// Serves this from now on. How binding its addresses went is reported later ([`Control::hear`]).
+    /// Starts to serve `model`. Bind results are reported later ([`Control::apply_bind_reports`]).
     fn apply(&self, model: &Arc<Model>);
 }
 
@@ -31,7 +31,7 @@ impl DataPlane for portcullis_proxy::ProxyHandle {
     }
 }
 
-/// Everything that is known, and who has to hear of a change.
+/// Owns the store and the resolver, and keeps an engine up to date with them.
 pub(crate) struct Control {
     store: Store,
     resolver: Resolver,
@@ -40,22 +40,22 @@ pub(crate) struct Control {
     sources: Sources,
     statuses: Statuses,
     stand_ins: Option<StandIns>,
-    /// Whether the data plane has been told to serve anything, be it nothing.
+    /// Whether the engine has received a first model, even an empty one.
     begun: bool,
-    /// Addresses that the data plane was told to serve.
+    /// The addresses of the engine's current model.
     served: BTreeSet<BindAddress>,
-    /// Why addresses cannot be bound, as it was logged.
+    /// The logged error of each address that cannot be bound.
     unbound: BTreeMap<BindAddress, String>,
-    /// The findings that were logged, so that none is repeated.
+    /// The diagnostics that were logged, to avoid repeating them.
     told: BTreeMap<ObjectKey, Vec<Diagnostic>>,
 }
 
-/// What changes came to.
+/// The effects of a batch of changes.
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
-    /// What differs in the store.
+    /// What changed in the store.
     pub(crate) changes: ChangeSet,
-    /// Objects that something else is said about than before.
+    /// The objects whose status or diagnostics changed.
     pub(crate) judged: BTreeSet<ObjectKey>,
 }
 
@@ -84,12 +84,12 @@ impl Control {
         }
     }
 
-    /// Takes changes and lets everybody know who has to.
+    /// Applies changes to the store, resolves them, updates the engine and logs what changed.
     pub(crate) async fn take(&mut self, changes: Vec<Change>) -> Result<Taken, Failure> {
         self.take_with(changes, |_, _| Vec::new()).await
     }
 
-    /// The same, with the changes that follow from these: they are judged as one.
+    /// Like [`Self::apply`]; `more` derives further changes, which are resolved in the same step.
     pub(crate) async fn take_with(
         &mut self,
         changes: Vec<Change>,
@@ -119,7 +119,7 @@ impl Control {
         Ok(taken)
     }
 
-    /// Takes what files say anew, and logs what that is.
+    /// Logs a summary of changes from files, and applies them.
     pub(crate) async fn reload(&mut self, changes: Vec<Change>) -> Result<Taken, Failure> {
         if let Some(summary) = change_log::summary(&changes, &self.store, &self.sources) {
             tracing::info!("reloaded: {summary}");
@@ -127,12 +127,13 @@ impl Control {
         self.take(changes).await
     }
 
-    /// What the data plane said of addresses. A port that cannot be bound is a line, whatever hangs on it.
+    /// Applies the engine's bind results. A port that cannot be bound is logged once, however many listeners use
+    /// it.
     pub(crate) async fn hear(&mut self, reports: Vec<portcullis_proxy::Report>) -> Result<Taken, Failure> {
         let mut changes = Vec::new();
         let mut told: BTreeSet<(u16, String)> = BTreeSet::new();
         for portcullis_proxy::Report { address, result } in reports {
-            // It may speak of an address that has left the configuration meanwhile.
+            // The address may have been removed from the configuration since.
             if !self.served.contains(&address) {
                 continue;
             }
@@ -155,7 +156,7 @@ impl Control {
         self.take(changes).await
     }
 
-    /// Lets the data plane serve the newest model; what it said of addresses that are gone no longer holds.
+    /// Gives the engine the latest model, and retracts the bind reports of addresses that were removed.
     fn serve(&mut self) -> Vec<Change> {
         let model = self.model();
         let addresses: BTreeSet<BindAddress> = model.ports.keys().copied().collect();
@@ -172,22 +173,22 @@ impl Control {
         retracted
     }
 
-    /// Whether connections are accepted at an address of the model.
+    /// Whether an address of the model is bound.
     pub(crate) fn is_bound(&self, address: BindAddress) -> bool {
         self.store.bind(point(address)) == Some(&BindOutcome::Bound)
     }
 
-    /// What is known.
+    /// The current objects and reports.
     pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The status that an object shall have, without times of transitions.
+    /// The desired status of an object, without transition times.
     pub(crate) fn status(&self, object: &ObjectKey) -> Option<&Status> {
         self.resolver.resolved().statuses.get(object).map(|status| &**status)
     }
 
-    /// What governs the fleet of a Gateway, where there are fleets.
+    /// The effective EnvoyProxy of a Gateway, in fleet mode.
     pub(crate) fn governance(&self, gateway: &ObjectKey) -> Option<Governance> {
         self.resolver.governance(&self.store, gateway)
     }
@@ -196,12 +197,12 @@ impl Control {
         Arc::clone(&self.resolver.resolved().model)
     }
 
-    /// How many ports of Services have a stand-in.
+    /// The number of Service ports that have an echo backend.
     pub(crate) fn stand_ins(&self) -> usize {
         self.stand_ins.as_ref().map_or(0, StandIns::count)
     }
 
-    /// Logs what is new about objects: conditions that flipped, and findings that no condition carries.
+    /// Logs condition transitions, and new diagnostics that no condition reports.
     fn tell(&mut self, objects: &BTreeSet<ObjectKey>) {
         let now = crate::conditions::now();
         let resolved = self.resolver.resolved();
@@ -230,7 +231,7 @@ impl Control {
     }
 }
 
-/// An address as it is reported on.
+/// Converts an address of the model to its key in the store.
 pub(crate) fn point(address: BindAddress) -> BindPoint {
     let transport = match address.transport {
         portcullis_model::Transport::Tcp => Transport::Tcp,

@@ -1,4 +1,4 @@
-//! `portcullis proxy`: the data plane alone, serving what a controller gives it.
+//! A native proxy that is configured by a remote controller over xDS.
 //!
 //! What comes ([`portcullis_xds::Client`]) becomes a model and is served ([`updates`]); what cannot be bound goes back as
 //! refused ([`bindings`]); what was last complete is kept in a file ([`state_file`]), with which a proxy serves that starts while
@@ -67,7 +67,7 @@ impl RemoteProxy {
                 never = &mut following => match never {},
                 () = told_to_end(&mut signals, &proxy) => systemd::stopping(),
             }
-            // Endpoints come and go while the last requests are answered.
+            // Keep applying endpoint updates while draining.
             tokio::select! {
                 never = &mut following => match never {},
                 () = native::end(&proxy, self.drain, &mut signals) => {}
@@ -78,7 +78,7 @@ impl RemoteProxy {
         Ok(())
     }
 
-    /// Whom the controller has to do with.
+    /// This proxy's xDS node identity.
     fn node(&self) -> Node {
         Node {
             id: self.node_id.as_str().into(),
@@ -88,7 +88,7 @@ impl RemoteProxy {
     }
 }
 
-/// Reopens logs until the process is told to end.
+/// Waits for a shutdown signal, reopening the access log on each reload signal.
 async fn told_to_end(signals: &mut Signals, proxy: &ProxyHandle) {
     while signals.next().await == Told::Reload {
         native::reload(proxy);

@@ -1,11 +1,11 @@
-//! Signals, and the runtime that waits for them.
+//! Signal handling, and the control plane's runtime.
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Failure;
 
-/// The runtime of everything but the data plane, on the calling thread.
+/// A single-threaded runtime for everything except the data plane. Fails if file descriptors have run out.
 pub fn runtime() -> Result<Runtime, Failure> {
     Builder::new_current_thread()
         .enable_all()
@@ -13,16 +13,16 @@ pub fn runtime() -> Result<Runtime, Failure> {
         .map_err(|error| Failure::new(format!("cannot start: {error}")).hint("raise the limit of open files"))
 }
 
-/// What the process is told.
+/// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Told {
     /// SIGTERM or SIGINT.
     End,
-    /// SIGHUP or SIGUSR1, which both stand for "take up changes" in log rotation and service managers.
+    /// SIGHUP or SIGUSR1, as sent by log rotation and service managers.
     Reload,
 }
 
-/// Signals that would end the process if they were not taken over.
+/// Handlers for the signals that would otherwise terminate the process.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -31,7 +31,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Takes them over.
+    /// Installs the handlers.
     pub(crate) fn listen() -> Result<Self, Failure> {
         let take =
             |kind| signal(kind).map_err(|error| Failure::new(format!("cannot wait for signals: {error}")));
@@ -63,9 +63,9 @@ impl Signals {
 mod tests {
     use super::*;
 
-    /// Log rotation sends one or the other; neither may end the process.
+    /// Log rotation sends either one; neither may terminate the process.
     #[test]
-    fn hangup_and_the_first_user_signal_ask_to_reload() {
+    fn sighup_and_sigusr1_request_a_reload() {
         runtime().unwrap().block_on(async {
             let mut signals = Signals::listen().unwrap();
             for name in ["HUP", "USR1"] {

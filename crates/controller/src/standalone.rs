@@ -1,4 +1,4 @@
-//! `portcullis run`: files to the store, the store to resolution, resolution to the proxy, and its reports back.
+//! Standalone mode: a gateway on one machine, configured from files.
 
 mod envoy;
 mod files;
@@ -133,7 +133,7 @@ impl Standalone {
                     }
                     Told::Reload => native::reload(&proxy),
                 },
-                // Who comes after accepts already: there is nothing that load balancers have to notice.
+                // The new process is already accepting, so load balancers need no delay.
                 () = &mut succeeded => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
                 Some(report) = reports.recv() => drop(control.hear(vec![report]).await?),
                 changes = files.next() => drop(control.reload(changes).await?),
@@ -143,7 +143,7 @@ impl Standalone {
         Ok(())
     }
 
-    /// Takes what the files hold, and has it served.
+    /// Creates the reconciler and applies the initial manifests.
     async fn control(
         &self,
         engine: Engine,
@@ -158,14 +158,14 @@ impl Standalone {
         Ok(control)
     }
 
-    /// Waits until every address is bound or cannot be, and tells what is served.
+    /// Waits for the bind result of every address.
     async fn settle(
         &self,
         control: &mut Control,
         reports: &mut UnboundedReceiver<Report>,
         admin: Option<SocketAddr>,
     ) -> Result<Startup, Failure> {
-        // Every address is reported once before anything can change.
+        // Each address is reported once before the configuration can change.
         let mut heard = Vec::new();
         while heard.len() < control.model().ports.len()
             && let Some(report) = reports.recv().await
@@ -179,7 +179,7 @@ impl Standalone {
         Ok(Startup { model, bound, port_offset: self.port_offset, echo_backends: control.stand_ins(), admin })
     }
 
-    /// The listening sockets that this process is given, and the process that it takes over from.
+    /// The listening sockets from systemd and from a previous process, and the connection to that process.
     async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), Failure> {
         let mut sockets = systemd::sockets()?;
         let taken = match &self.takeover {
@@ -195,7 +195,7 @@ impl Standalone {
         Ok((Some(taken.predecessor), inherited.identified(taken.identity)))
     }
 
-    /// Now that this process serves: lets the predecessor go, and listens for a successor.
+    /// Once this process serves: signals readiness, releases the previous process, and listens for the next one.
     async fn succeed(
         &self,
         predecessor: Option<Predecessor>,
@@ -209,7 +209,7 @@ impl Standalone {
         self.takeover.as_deref().map(Succession::listen).transpose()
     }
 
-    /// A port of `--proxy-protocol` that no listener has is probably mistyped.
+    /// Warns about a `--proxy-protocol` port that no listener has, which is probably a typo.
     fn warn_of_ports(&self, control: &Control) {
         let model = control.model();
         let has = |port: u16| model.ports.keys().any(|address| address.port == port);
@@ -219,7 +219,7 @@ impl Standalone {
     }
 }
 
-/// Waits for a successor, if there may be one.
+/// Waits until a new process has taken over. Never completes without `--takeover`.
 async fn succeeded(succession: Option<&Succession>, proxy: &Arc<ProxyHandle>) {
     match succession {
         Some(succession) => succession.succeeded(proxy).await,

@@ -1,5 +1,5 @@
-//! What a service manager gives and is told: listening sockets (sd_listen_fds(3)) and the service's state
-//! (sd_notify(3)). Without one, nothing happens.
+//! systemd socket activation (sd_listen_fds(3)) and status notification (sd_notify(3)). Without systemd these do
+//! nothing.
 
 use std::os::fd::OwnedFd;
 
@@ -22,12 +22,12 @@ pub(crate) fn sockets() -> Result<Vec<OwnedFd>, Failure> {
     Ok(sockets.into_iter().flatten().collect())
 }
 
-/// Says that this process serves, and that it is the service's main process, which it is not yet after a takeover.
+/// Reports readiness, and that this is the main process, which changes in a takeover.
 pub(crate) fn serving() {
     tell(&[NotifyState::MainPid(std::process::id()), NotifyState::Ready]);
 }
 
-/// Says that this process ends.
+/// Reports that this process is stopping.
 pub(crate) fn stopping() {
     tell(&[NotifyState::Stopping]);
 }

@@ -1,10 +1,10 @@
-//! `run --takeover SOCKET`: a new process takes the listening sockets of the old one, so that a new binary or other
-//! options need no moment without anybody who accepts.
+//! Hot restart (`run --takeover SOCKET`): a new process inherits the listening sockets of the old one, so that
+//! changing the binary or its options never leaves a port without a listener.
 //!
-//! The old process listens at SOCKET. The new one connects, gets every listening socket and every one of UDP
-//! ([`message`]), and says that it serves, and where so by QUIC. Only then the old one accepts and receives no more, says
-//! how datagrams reach its connections of QUIC, leaves SOCKET to the new one and drains. If the new one ends before that,
-//! nothing has changed for the old one.
+//! The old process listens on SOCKET. The new one connects, receives all TCP and UDP sockets ([`message`]), and
+//! reports when it is serving, along with its QUIC addresses. Only then does the old process stop accepting and
+//! receiving, send the relays that forward packets to its QUIC connections, release SOCKET and drain. If the new
+//! process exits before that, the old one is unaffected.
 
 mod descriptors;
 mod message;
@@ -25,26 +25,26 @@ use tokio::time::timeout;
 
 use crate::Failure;
 
-/// What a successor says first; another release's other protocol would have another number.
+/// The new process's first byte: the protocol version.
 const HELLO: u8 = b'2';
-/// What a successor says when it serves.
+/// The byte that the new process sends once it is serving.
 const SERVING: u8 = b'S';
-/// How long either side waits for the other's next word, but for [`SERVING`].
+/// How long either side waits for the next message, except for [`SERVING`].
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long a successor may take to serve.
+/// How long the new process may take to start serving.
 const START: Duration = Duration::from_secs(60);
 
-/// The process that is taken over from.
+/// The connection to the old process.
 pub(crate) struct Predecessor(UnixStream);
 
-/// What a process is given by the one that it takes over from, and its own word when it serves.
+/// What the new process receives from the old one.
 pub(crate) struct Taken {
     pub(crate) predecessor: Predecessor,
     pub(crate) sockets: Vec<OwnedFd>,
     pub(crate) identity: Identity,
 }
 
-/// Asks the process at a socket for its listening sockets. None if there is no such process.
+/// Requests the listening sockets of the process at `path`. Returns `None` if there is none.
 pub(crate) async fn ask(path: &Path) -> Result<Option<Taken>, Failure> {
     let mut stream = match UnixStream::connect(path).await {
         Ok(stream) => stream,
@@ -75,8 +75,8 @@ fn refused(path: &Path, error: &io::Error) -> Failure {
 }
 
 impl Predecessor {
-    /// Says that this process serves, and where so by QUIC, and waits until the other has left all that and the socket's
-    /// path; returns how datagrams reach its connections of QUIC. They end with a process that does not answer.
+    /// Reports that this process is serving, with its QUIC addresses, and waits until the old process has released
+    /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
     pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> Estate {
         let left = timeout(PATIENCE, async {
             self.0.write_all(&[SERVING]).await?;
@@ -95,20 +95,20 @@ impl Predecessor {
     }
 }
 
-/// The socket at which a successor asks. Its path goes with it.
+/// The socket that the next process connects to.
 pub(crate) struct Succession {
     listener: UnixListener,
     path: PathBuf,
 }
 
 impl Succession {
-    /// Listens for a successor; only processes of the same user get an answer.
+    /// Listens for the next process. Only root and the same user are accepted.
     pub(crate) fn listen(path: &Path) -> Result<Succession, Failure> {
         let failure = |error: io::Error| {
             Failure::new(format!("--takeover {}: {error}", path.display()))
                 .hint("name a socket in a folder that this user may write to")
         };
-        // Whoever listened here has been asked before and was not there; another file is not ours to remove.
+        // Remove a stale socket, but no other kind of file.
         if std::os::unix::net::UnixStream::connect(path)
             .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
         {
@@ -119,7 +119,7 @@ impl Succession {
         Ok(Succession { listener, path: path.to_path_buf() })
     }
 
-    /// Waits until a successor serves with this process's sockets.
+    /// Waits until a new process is serving on this process's sockets.
     pub(crate) async fn succeeded(&self, proxy: &Arc<ProxyHandle>) {
         loop {
             match self.listener.accept().await {
@@ -164,12 +164,12 @@ impl Succession {
     }
 
     fn leave(&self) {
-        // That somebody else has removed it is as good.
+        // It does not matter if it was already removed.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// Tells a successor, which serves by now, how datagrams reach this process.
+/// Sends the new process, which is now serving, the relays that forward QUIC packets to this one.
 async fn tell(stream: &mut UnixStream, estate: Result<(Vec<u8>, Vec<OwnedFd>), NoEstate>) -> io::Result<()> {
     let (said, ends) = estate.map_err(io::Error::other)?;
     timeout(PATIENCE, message::send(stream, &said, &ends)).await?

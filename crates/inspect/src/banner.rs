@@ -1,4 +1,4 @@
-//! What `run` prints once it serves.
+//! The startup banner of `run`: sample commands for what is served.
 
 mod samples;
 
@@ -13,21 +13,21 @@ use portcullis_proxy::{Destination, escape};
 use crate::render::Paint;
 use samples::{Sample, has_routes, samples};
 
-/// Samples that are printed; more would hide the first.
+/// The most samples that are printed; more would scroll the first away.
 const SHOWN: usize = 20;
 
-/// `check` and `status` assume that every port can be bound, so that the log alone knows of ports that cannot.
+/// `check` and `status` assume that every port can be bound, so only the log has bind errors.
 const NOTHING: &str =
     "Serves nothing yet: the log says which port cannot be bound, `portcullis check` what else.\n";
 
-/// No port is to be bound: there is no Gateway, or none with a listener that is accepted.
+/// There is no port to bind: no Gateway, or none with an accepted listener.
 const NO_LISTENER: &str =
     "Serves nothing yet: no Gateway has an accepted listener. `portcullis check` says why.\n";
 
-/// Every port is bound, and no route is attached there.
+/// Every port is bound, but no route is attached.
 const NO_ROUTE: &str = "Serves nothing yet: no route is served. `portcullis check` says why.\n";
 
-/// How far the configuration got, which decides what is said where there is no sample.
+/// How far the configuration got. It selects the message if there is no sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
     NoListener,
@@ -36,10 +36,11 @@ enum Progress {
     Routes,
 }
 
-/// Routes without a sample: calls of gRPC, and rules that regular expressions describe.
+/// gRPC routes and rules with regular expressions have no sample.
 const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could show.\n";
 
-/// Whether a listener's access log goes to standard output, which must then hold nothing else: its reader expects that format.
+/// Whether a listener's access log goes to standard output. Nothing else may be printed there, since a program
+/// reads it.
 pub fn logs_to_stdout(model: &Model) -> bool {
     let listeners = model.ports.values().flat_map(|port| port.listeners.iter());
     let mut files = listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files);
@@ -67,7 +68,7 @@ pub fn banner(startup: &Startup, paint: Paint) -> String {
     )
 }
 
-/// What is served, in a form to be copied into a shell, and where to look next.
+/// Formats the samples, ready to paste into a shell, and the admin URLs.
 fn announcement(
     samples: impl IntoIterator<Item = Sample>,
     progress: Progress,
@@ -109,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_nothing_is_served_it_says_where_to_look() {
+    fn without_samples_the_banner_says_where_to_look() {
         let admin = Some("127.0.0.1:9975".parse().unwrap());
         assert_eq!(
             announcement([], Progress::PortUnbound, 0, admin, Paint::PLAIN),

@@ -1,4 +1,4 @@
-//! `portcullis check`: what an API server would refuse, what resolution says, and lint.
+//! Validation of manifests: admission errors, resolution diagnostics and lint.
 
 use std::path::PathBuf;
 
@@ -47,7 +47,7 @@ impl Report {
     }
 }
 
-/// Everything, by place, then gravity.
+/// All diagnostics, ordered by position and then severity.
 fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
     let lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
@@ -63,7 +63,7 @@ fn sorted(mut found: Vec<Diagnostic>) -> Vec<Diagnostic> {
     found
 }
 
-/// Notes are counted, and shown where they are asked for: nothing needs to change for them.
+/// Notes need no action, so they are only counted unless `notes` is set.
 fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> String {
     let is_shown = |finding: &&Diagnostic| notes || finding.severity() > Severity::Info;
     let shown: Vec<Diagnostic> = found.iter().filter(is_shown).cloned().collect();
@@ -78,9 +78,9 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
     format!("{}{objects} {plural}: {summary}{missing}\n", diagnostics_text(&shown, paint))
 }
 
-/// Whether a finding says what an API server would refuse (`PC02xx`), so that nothing else can refer to the object.
+/// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.
 fn is_admission(finding: &Diagnostic) -> bool {
-    // PC0253 keeps its code, though it is about a policy that is read.
+    // PC0253 is in this range because codes are stable, but its policy is admitted.
     finding.rule.code.starts_with("PC02") && finding.rule.code != "PC0253"
 }
 
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_line_counts_what_is_past_the_cap_too() {
+    fn the_summary_counts_diagnostics_beyond_the_cap() {
         let route = |index| {
             format!(
                 "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n"
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_line_counts_what_the_files_hold() {
+    fn the_summary_counts_accepted_objects() {
         let service = |port| {
             format!(
                 "apiVersion: v1\nkind: Service\nmetadata: {{name: a}}\nspec: {{ports: [{{port: {port}}}]}}\n"

@@ -1,12 +1,11 @@
-//! Which listener, route, rule, filters and endpoints a request meets, and why not the others.
+//! Traces a request to its listener, route, rule, filters and endpoints, and says why other rules lost.
 //!
-//! Nothing here decides: listeners and rules are looked up in the proxy's own tables, redirects and rewrites are
-//! computed by the proxy's own functions.
+//! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
+//! model's, and redirects and rewrites are computed by the proxy's own functions.
 //!
-//! Read in this order: [`question`] (what is asked), [`entrance`] (which port and listener), [`action`] (what the
-//! rule does), [`running`] (what a running proxy knows better), [`candidates`] (why not another rule), [`nearest`] (what
-//! nearly took it), [`mod@text`] (for a person), [`below`] (the same for connections and datagrams), [`command`] (the
-//! command line).
+//! Read in this order: `report` (the entry point), `query` (the request), `listeners` (port and listener), `action`
+//! (filters and backends), `candidates` (the other rules), `nearest` (near misses), `admin` (live endpoint states),
+//! `text` (rendering), and `l4` (the same for connections and datagrams).
 
 mod action;
 mod admin;
@@ -32,7 +31,7 @@ pub use query::{Question, QuestionError};
 pub use report::{Query, Report};
 use text::text;
 
-/// What becomes of a request, and why.
+/// Explains what happens to a request.
 fn explain(model: &Model, question: &Question) -> Answer {
     let mut answer = Answer::to(question);
     match follow(model, question, &mut answer) {
@@ -48,7 +47,7 @@ fn explain(model: &Model, question: &Question) -> Answer {
     answer
 }
 
-/// Goes the request's way, and notes what it meets.
+/// Follows the request's path and records each step.
 fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(), Refused> {
     let entrance = Entrance::find(model, question)?;
     answer.address = Some(entrance.address.to_string());
@@ -91,7 +90,7 @@ fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(),
     Ok(())
 }
 
-/// Whether a rule answers the preflight requests of those that it takes.
+/// Whether a rule responds to CORS preflight requests itself.
 fn answers_preflight(matched: Matched<'_, ()>) -> bool {
     let rule = matched.entry().rule();
     rule.cors().is_some() && !matches!(rule.action, Action::Fail(_))

@@ -1,4 +1,4 @@
-//! What is legal, and probably not what was meant.
+//! Lint: configuration that is valid but probably a mistake.
 
 mod certificates;
 mod rules;
@@ -11,7 +11,7 @@ use portcullis_store::Store;
 
 pub(crate) use rules::{EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES};
 
-/// Looks at what was resolved, at a time given in seconds of the Unix epoch.
+/// Lints a resolved configuration. `now` is in seconds since the Unix epoch.
 pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {
     let mut found = certificates::lint(&resolved.model, now);
     found.extend(shadowed::lint(&resolved.model));

@@ -1,4 +1,4 @@
-//! What files or a cluster come to, without serving them: for `check`, `status` and `explain`.
+//! Resolves files or a cluster once, without serving: the input of `check`, `status`, `explain` and `translate`.
 
 mod cluster;
 mod consequences;
@@ -26,15 +26,15 @@ pub(crate) use for_cluster::ForCluster;
 pub(crate) use parents::UnservedRoute;
 use references::References;
 
-/// Resources from files, resolved as if every port could be bound.
+/// A configuration, resolved as if every port could be bound.
 pub struct Offline {
     /// The objects.
     pub(crate) store: Store,
-    /// Where they were written.
+    /// Their positions in files.
     pub(crate) sources: Sources,
-    /// What is wrong with the files and what an API server would refuse.
+    /// Parse and admission diagnostics.
     pub refusals: Vec<Diagnostic>,
-    /// What the accepted objects come to.
+    /// The resolution of the accepted objects.
     pub resolver: Resolver,
 }
 
@@ -47,14 +47,14 @@ impl Offline {
         cluster::read(access)
     }
 
-    /// Reads files and folders, for the engine that their classes name.
+    /// Reads files and directories, for the engine that their GatewayClasses select.
     pub fn read(paths: &[PathBuf]) -> Self {
         Self::read_by(paths, |store| {
             if names_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
         })
     }
 
-    /// Reads files and folders that an engine is to serve.
+    /// Reads files and directories for a given engine.
     pub(crate) fn read_for(engine: Engine, paths: &[PathBuf]) -> Self {
         Self::read_by(paths, |_| engine)
     }
@@ -67,7 +67,7 @@ impl Offline {
         Self { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver }
     }
 
-    /// Reads a text as if it were a file, whose path is in its findings.
+    /// Reads a manifest through a temporary file, whose path is returned.
     #[cfg(test)]
     pub(crate) fn of(text: &str) -> (Self, PathBuf) {
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
@@ -75,14 +75,14 @@ impl Offline {
         (Self::read(&[file.path().to_owned()]), file.path().to_owned())
     }
 
-    /// How many objects the files hold that nobody refuses. Namespaces that no file defines are not among them.
+    /// The number of accepted objects that are defined in files, which excludes implicit Namespaces.
     pub(crate) fn written(&self) -> usize {
         let place = |object: &Object| self.sources.locate(&object.key(), &FieldPath::ROOT);
         self.store.objects().filter(|object| place(object).is_some()).count()
     }
 
-    /// All that was found, files and admission first, then resolution's, each with its place. What follows from
-    /// another finding is left out.
+    /// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
+    /// diagnostic are omitted.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let references = References::new(&self.store, &self.refusals);
         let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
@@ -90,7 +90,7 @@ impl Offline {
         if self.resolver.engine().is_envoy() {
             resolved.extend(over_limit::diagnostics(&self.resolver.resolved().model));
         }
-        // Looking for a near name reads every object of a kind: it is done only for as many findings as are shown.
+        // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap.
         let mut explained: HashMap<_, usize> = HashMap::new();
         let resolved = resolved.into_iter().map(|found| self.sources.place(found)).map(|found| {
             let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
@@ -102,7 +102,7 @@ impl Offline {
     }
 }
 
-/// Whether a GatewayClass asks for Envoy.
+/// Whether any GatewayClass selects Envoy.
 fn names_envoy(store: &Store) -> bool {
     store.list(Kind::GatewayClass).any(|class| {
         matches!(class, Object::GatewayClass(class) if class.spec.controller_name.as_str() == ENVOY_CONTROLLER)
@@ -113,9 +113,9 @@ fn names_envoy(store: &Store) -> bool {
 mod tests {
     use super::*;
 
-    /// The reason is on the EnvoyProxy, before any Envoy is started.
+    /// The error is reported on the EnvoyProxy, before any Envoy is started.
     #[test]
-    fn a_bootstrap_that_cannot_be_is_refused() {
+    fn an_invalid_bootstrap_is_rejected() {
         let said = |bootstrap: &str| {
             let folder = tempfile::tempdir().unwrap();
             let file = folder.path().join("all.yaml");

@@ -1,4 +1,4 @@
-//! Findings and statuses as people and programs read them.
+//! Renders diagnostics and statuses as text, JSON, YAML and SARIF.
 
 mod diagnostics;
 mod paint;

@@ -1,11 +1,11 @@
-//! Every rule by which something can be found fault with.
+//! The catalogue of diagnostic rules.
 
 use portcullis_api::Rule;
 
 use crate::lint;
 use crate::offline::over_limit::OVER_LIMIT;
 
-/// All of them, by code.
+/// All rules, ordered by code.
 pub fn all() -> Vec<&'static Rule> {
     let files = portcullis_files::rules::ALL.iter().copied();
     let admission = portcullis_api::admission::rules::all().into_iter();
@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_code_means_two_things() {
+    fn codes_are_unique() {
         let codes: Vec<&str> = all().iter().map(|rule| rule.code).collect();
         assert!(codes.is_sorted_by(|one, next| one < next), "{codes:?}");
     }

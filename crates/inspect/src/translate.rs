@@ -36,7 +36,7 @@ pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), Failure> {
     Ok((started_with(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
 }
 
-/// What an Envoy is started with, as an EnvoyProxy. Its sockets stand for those that it gets.
+/// Wraps the bootstrap in an EnvoyProxy. Its socket paths are placeholders.
 fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, Failure> {
     let written = render::yaml(&bootstrap::started_with(settings, sinks).map_err(Failure::new)?)?;
     Ok(json!({
@@ -47,7 +47,7 @@ fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Re
     }))
 }
 
-/// What the types of Envoy's resources are called, in their order.
+/// The output keys of Envoy's resource types, in the order of `ResourceType::ENVOY`.
 const TITLES: [&str; 5] = ["secrets", "clusters", "endpoints", "listeners", "routes"];
 
 /// Envoy's resources by type, each type sorted by name.

@@ -1,4 +1,4 @@
-//! The command line: which commands there are. Each command's options are beside its code.
+//! The list of subcommands. Their options are in `commands`.
 
 use std::process::ExitCode;
 
@@ -10,7 +10,7 @@ use crate::commands::{
 };
 use crate::exit;
 
-/// The Kubernetes Gateway API: decide what resources mean, and serve by them
+/// A Kubernetes Gateway API controller and proxy
 #[derive(Parser, Debug)]
 #[command(name = "portcullis", version, propagate_version = false, arg_required_else_help = true)]
 #[command(max_term_width = 110)]
@@ -41,7 +41,7 @@ enum Command {
     Docs(Docs),
 }
 
-/// Runs the command that the process was started with.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> ExitCode {
     let cli = Cli::parse();

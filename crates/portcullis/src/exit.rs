@@ -1,4 +1,4 @@
-//! How a command ends: its exit code, or what went wrong and what to do about it.
+//! Exit codes, and the printing of fatal errors.
 
 use std::process::ExitCode;
 
@@ -10,21 +10,21 @@ use portcullis_proxy::escape;
 
 use crate::{logs, output};
 
-/// How a command ends where nothing prevented it from doing its work.
+/// The result of a command that ran to completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// All is well.
+    /// No errors were found.
     Clean,
-    /// The work was done and its result is bad news.
+    /// The input has errors.
     Refused,
 }
 
-/// The exit code of a command whose result is bad news, or whose work could not be done.
+/// The exit code for errors in the input, and for runtime failures.
 const REFUSED: u8 = 1;
-/// The exit code of a command line that makes no sense; clap uses the same.
+/// The exit code for usage errors, the same as clap's.
 const USAGE: u8 = 2;
 
-/// The exit code of the process; a failure is printed to standard error, and the log is flushed.
+/// Prints a fatal error to standard error, flushes the log and returns the exit code.
 pub(crate) fn code(result: Result<Outcome, Failure>) -> ExitCode {
     let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,

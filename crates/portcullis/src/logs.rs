@@ -1,4 +1,4 @@
-//! Portcullis's own log, on standard error.
+//! The process log, on standard error.
 
 mod streams;
 
@@ -16,31 +16,32 @@ use tracing_subscriber::{EnvFilter, Registry, fmt, reload};
 use self::streams::EventWriter;
 pub(crate) use self::streams::{flush, print, print_error};
 
-/// What is logged and how.
+/// The logging options.
 #[derive(Args, Debug)]
 pub(crate) struct LogOptions {
-    /// What to log: error, warn, info, debug or trace, also per part (info,portcullis_proxy=debug; default: info)
+    /// Log level: error, warn, info, debug or trace, optionally per component, as in info,portcullis_proxy=debug
+    /// (default: info)
     #[arg(long, value_name = "FILTER")]
     log: Option<String>,
-    /// How to write the log
+    /// Log format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     log_format: LogFormat,
 }
 
-/// How the log is written.
+/// The log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum LogFormat {
-    // One readable line an event.
+    // One line of text per event.
     Text,
-    // One JSON object an event.
+    // One JSON object per event.
     Json,
 }
 
-/// The level of the log, while no option names one.
+/// A handle to change the log level. It has no effect if `--log` was given.
 pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 
 impl LogOptions {
-    /// Begins logging. To be called once.
+    /// Initializes logging. Call it once.
     pub(crate) fn start(&self) -> Result<Level, Failure> {
         let wanted = self.log.as_deref().unwrap_or("info");
         let filter = filter(wanted).map_err(|error| {
@@ -63,7 +64,7 @@ impl LogOptions {
         Ok(Level(self.log.is_none().then_some(level)))
     }
 
-    /// Writes lines for people to standard error: as they are, or as events where the log is JSON.
+    /// Writes human-readable lines to standard error: verbatim, or as events if the log is JSON.
     pub(crate) fn announce(&self, text: impl FnOnce(Paint) -> String) {
         match self.log_format {
             LogFormat::Text => print_error(&text(Paint::stderr())),
@@ -74,7 +75,7 @@ impl LogOptions {
     }
 }
 
-/// The message and fields of an event as text, in one line whatever they hold.
+/// Formats an event's message and fields with control characters escaped, so that it stays on one line.
 struct EscapedFields;
 
 impl<'w> FormatFields<'w> for EscapedFields {
@@ -86,16 +87,16 @@ impl<'w> FormatFields<'w> for EscapedFields {
 }
 
 impl Level {
-    /// Logs from this level on, if it is one.
+    /// Sets the log level, if `level` is valid.
     pub(crate) fn set(self, level: Option<&str>) {
         if let (Some(handle), Some(Ok(filter))) = (self.0, level.map(filter)) {
-            let _ = handle.reload(filter); // fails only when the log is no more
+            let _ = handle.reload(filter); // fails only if the subscriber is gone
         }
     }
 }
 
-/// A filter as documented: a bare word is a level. To [`EnvFilter`] it may also be a part, and a misspelt level would
-/// silence everything else.
+/// Parses a filter in which a bare word must be a level. [`EnvFilter`] would also accept it as a target, so a
+/// misspelled level would silence the log.
 fn filter(text: &str) -> Result<EnvFilter, String> {
     let words = text.split(',').map(str::trim);
     if let Some(word) =
@@ -126,18 +127,18 @@ fn implied(filter: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// Libraries that warn of what is no news here, or of what any peer may do as often as it likes: the log must not be
-/// a client's to fill. `notify` tells of folders that are gone, `kube_runtime` of each try of a watch that we tell of
-/// once, the others of faults in what they receive, which are counted by reason.
+/// Silences library warnings that are redundant, or that a peer can trigger at will to flood the log. `notify`
+/// warns about deleted directories, `kube_runtime` about each retry of a watch that we report once, and the others
+/// about invalid input, which is counted by reason.
 const QUIET: &str = "notify=error,kube_runtime=error,h2=error,rustls=error";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A client that sends a PING acknowledgement unasked makes `h2` warn, each time.
+    /// `h2` warns about every unsolicited PING acknowledgement from a client.
     #[test]
-    fn what_a_peer_sends_is_not_logged_by_libraries() {
+    fn library_warnings_about_peers_are_silenced() {
         let quiet = filter("info").unwrap().to_string();
         assert!(quiet.contains("h2=error") && quiet.contains("rustls=error"), "{quiet}");
         assert!(filter("info,h2=debug").unwrap().to_string().contains("h2=debug"), "who asks for it gets it");

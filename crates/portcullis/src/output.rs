@@ -1,4 +1,4 @@
-//! Standard output and error, whose readers may go away. No control character from a manifest leaves through here.
+//! Printing to standard output and error. It tolerates closed pipes, and escapes control characters from manifests.
 
 use std::io::{ErrorKind, Write};
 
@@ -8,7 +8,7 @@ use portcullis_inspect::render::{Paint, yaml};
 use portcullis_proxy::escape;
 use serde_json::Value;
 
-/// For whom something is printed.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
     Text,
@@ -20,12 +20,12 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_verbatim(&Paint::stdout().sanitize(text))
 }
 
-/// Writes lines of text to standard error, as far as it takes them.
+/// Writes lines of text to standard error, ignoring errors.
 pub(crate) fn print_error(text: &str) {
     let _ = std::io::stderr().write_all(Paint::stderr().sanitize(text).as_bytes()); // there is nowhere to report it
 }
 
-/// Writes to standard output what is escaped already, or all our own. A reader that has enough (`| head`) is no failure.
+/// Writes text that is already escaped, or trusted, to standard output. A closed pipe (`| head`) is not an error.
 pub(crate) fn print_verbatim(text: &str) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
@@ -36,7 +36,7 @@ pub(crate) fn print_verbatim(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Writes a value as indented JSON and a line end.
+/// Writes a value as indented JSON with a final newline.
 pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
     print_verbatim(&escape::json(&format!("{value:#}\n")))
 }

@@ -56,7 +56,7 @@ pub struct NamespacedName {
 }
 
 impl NamespacedName {
-    /// A name in the pod's namespace.
+    /// A name in the pod's own namespace.
     pub fn here(name: &str) -> Self {
         let namespace = std::env::var("POD_NAMESPACE").unwrap_or_else(|_| "portcullis".to_owned());
         Self { namespace, name: name.to_owned() }

@@ -1,4 +1,4 @@
-//! Fleets of proxies: each gets what is its own, over connections whose both ends show a certificate.
+//! Fleets of proxies: each fleet gets its own configuration, over xDS with mTLS.
 
 mod acks;
 mod certificates;
@@ -35,12 +35,12 @@ use server_tls::{Keeper, Trust};
 use translation::Translating;
 pub use translation::Translation;
 
-/// What fleets are served by.
+/// The xDS server for all fleets.
 pub(super) struct Fleets {
     server: Server,
     translation: Translation,
     state: Arc<Mutex<State>>,
-    /// Rung when somebody may be awaited for a shorter time than before.
+    /// Notified when the next absence deadline may have moved earlier.
     awaited: Arc<Notify>,
 }
 
@@ -48,12 +48,12 @@ struct State {
     fleets: HashMap<Origin, Served>,
     heard: Heard,
     refusals: Refusals,
-    /// What the proxies of this controller refuse, for other controllers.
+    /// The NACKs of this controller's proxies, to share with other controllers.
     refused_here: watch::Sender<Complaints>,
     changes: UnboundedSender<Vec<Change>>,
 }
 
-/// What was published for a fleet, and from what.
+/// The last model published for a fleet, and its translator.
 struct Served {
     name: Arc<str>,
     translating: Translating,
@@ -62,7 +62,7 @@ struct Served {
 }
 
 impl Fleets {
-    /// Begins with nothing to serve; what proxies say comes by the receiver.
+    /// Starts with no fleets. The receiver gets the reports derived from the proxies' ACKs and NACKs.
     pub(super) fn new(translation: Translation) -> (Arc<Self>, UnboundedReceiver<Vec<Change>>) {
         let (server, events) = Server::new();
         let (changes, receiver) = unbounded_channel();
@@ -79,8 +79,8 @@ impl Fleets {
         (Arc::new(Self { server, translation, state, awaited }), receiver)
     }
 
-    /// Takes proxies, as soon as it is known whom to trust, and keeps what their fleets are made of: in pods, they are told
-    /// `told_on` as well.
+    /// Starts the xDS server, which accepts proxies once its certificates are available, and the writer of the
+    /// fleets' Kubernetes objects.
     pub(super) async fn serve(
         &self,
         config: &FleetConfig,
@@ -107,7 +107,7 @@ impl Fleets {
         Ok(Objects::start(config, controllers, client, leading, trust))
     }
 
-    /// Tells other controllers what proxies refuse here, and hears the same of them.
+    /// Exchanges NACKs with the other controllers.
     pub(super) fn share_refusals(
         self: &Arc<Self>,
         config: &FleetConfig,
@@ -126,7 +126,7 @@ impl Fleets {
         }));
     }
 
-    /// Takes note of what is seen of a fleet; says what is told otherwise than before.
+    /// Records the observed status of a fleet's Kubernetes objects. Returns the reports that changed.
     pub(super) fn see(&self, news: &FleetStatus) -> Vec<Change> {
         let mut state = self.state();
         let told = state.heard.see(&identity::name(&news.fleet), news.awaits.as_ref(), Instant::now());
@@ -134,18 +134,18 @@ impl Fleets {
         std::iter::once(objects::reached(news)).chain(told).collect()
     }
 
-    /// Lets go of all proxies, which serve on with what they have.
+    /// Disconnects all proxies. They keep serving their current configuration.
     pub(super) fn close(&self) {
         self.server.close();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic half-way leaves the snapshot before, which the next model replaces.
+        // A panic during an update leaves the previous snapshot, which the next model replaces.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Proxies whose connections cannot be taken yet find nobody, and try again.
+/// Serves once certificates are available. Proxies that connect earlier retry.
 async fn serve(server: Server, listener: TcpListener, mut trust: Trust) {
     let Ok(Some(first)) = trust.wait_for(Option::is_some).await.map(|trusted| trusted.clone()) else {
         return;
@@ -157,7 +157,7 @@ async fn serve(server: Server, listener: TcpListener, mut trust: Trust) {
                 tell.send_replace(Arc::clone(&trusted.server));
             }
         }
-        pending::<()>().await; // what is trusted last stays so
+        pending::<()>().await; // keep the last certificates
     };
     tokio::select! {
         served = server.serve_tls(listener, tls, server_tls::authoriser()) => if let Err(error) = served {
@@ -176,7 +176,7 @@ impl DataPlane for Fleets {
             state.fleets.keys().filter(|fleet| !model.fleets.contains_key(*fleet)).cloned().collect();
         for fleet in gone {
             let Some(served) = state.fleets.remove(&fleet) else { continue };
-            // Its proxies keep what they have until whoever runs them ends them.
+            // Its proxies keep their configuration until they are terminated.
             self.server.withdraw(&Audience::Cluster(Arc::clone(&served.name)));
             changes.extend(state.heard.withdraw(&served.name));
             changes.extend(state.refusals.publish(Some(&served.name), None));
@@ -191,7 +191,7 @@ impl DataPlane for Fleets {
 }
 
 impl Fleets {
-    /// Publishes what a fleet is to have, unless that cannot be anything else than before.
+    /// Publishes a fleet's snapshot, unless its inputs are unchanged.
     fn publish(
         &self,
         state: &mut State,
@@ -239,7 +239,7 @@ impl State {
         self.tell(changes);
     }
 
-    /// Nobody may be interested any more.
+    /// Sends changes to the control loop, which may have ended, and NACKs to other controllers.
     fn tell(&self, changes: Vec<Change>) {
         let here = self.refusals.here();
         if *self.refused_here.borrow() != here {
@@ -251,7 +251,7 @@ impl State {
     }
 }
 
-/// Makes changes of what proxies say, and of that they do not come.
+/// Converts xDS events and absence timeouts to store changes.
 async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, awaited: Arc<Notify>) {
     let locked = || state.lock().unwrap_or_else(PoisonError::into_inner);
     loop {

@@ -1,4 +1,4 @@
-//! Where Gateways are reached: their addresses, and a Service for each.
+//! The addresses of Gateways, and the Service for each.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use tokio::sync::watch;
 use super::AddressConfig;
 use crate::reconciler::Control;
 
-/// Allots addresses, and keeps the Services.
+/// Allocates addresses and maintains the Services.
 pub(super) struct Gateways {
     allotment: Option<AddressAllocator>,
     published: Option<watch::Receiver<Option<Report>>>,
     node: Vec<std::net::IpAddr>,
     in_cluster: ClusterIpTracker,
-    /// Nobody's where Gateways have Services of their own.
+    /// `None` in fleet mode, where each fleet has its own Service.
     services: Option<ServiceWriter>,
     leading: watch::Receiver<bool>,
 }
@@ -39,10 +39,10 @@ impl Gateways {
         let allotment =
             (!pool.is_empty()).then(|| AddressAllocator::new(AddressPool::new(pool.clone()), ours()));
         let node = match (&allotment, config.node.is_empty()) {
-            // Who gets nothing from the pool has no address.
+            // With a pool there is no fallback: a Gateway without an allocation has no address.
             (Some(_), _) => Vec::new(),
             (None, false) => config.node.clone(),
-            // Envoys are not on this node.
+            // A fleet's proxies do not run on this node.
             (None, true) if has_fleets => Vec::new(),
             (None, true) => node_addresses(),
         };
@@ -53,15 +53,15 @@ impl Gateways {
         Self { allotment, published, node, in_cluster: ClusterIpTracker::new(ours()), services, leading }
     }
 
-    /// What is known before anything else.
+    /// The address reports to start with.
     pub(super) fn beginning(&self) -> Vec<Change> {
         let node = Report::DefaultAddresses(self.node.as_slice().into());
-        // Until the published Service is known, nobody can say where Gateways are reached.
+        // Gateways have no address until the published Service has been read.
         let published = self.published.is_some().then(|| Report::Published([].into()));
         std::iter::once(node).chain(published).map(Change::Report).collect()
     }
 
-    /// What the published Service says next; never without one.
+    /// The next addresses of the published Service. Never completes without one.
     pub(super) async fn published(&mut self) -> Report {
         while let Some(told) = &mut self.published {
             if told.changed().await.is_err() {
@@ -73,12 +73,12 @@ impl Gateways {
         pending().await
     }
 
-    /// Takes note of the addresses in statuses; says whether they differ from before.
+    /// Records the addresses in observed statuses. Returns whether they changed.
     pub(super) fn see(&mut self, seen: &[Observation]) -> bool {
         self.allotment.as_mut().is_some_and(|allotment| allotment.observe(seen))
     }
 
-    /// What is allotted otherwise than before, by us or by the cluster.
+    /// The changes in address allocation, by this controller or by the cluster.
     pub(super) fn allot(&mut self, store: &Store, changes: &ChangeSet, anew: bool) -> Vec<Change> {
         let leads = *self.leading.borrow();
         let mut allotted = match &mut self.allotment {

@@ -1,4 +1,4 @@
-//! What the statuses in the cluster shall be.
+//! Decides which statuses are written to the cluster, and when.
 
 mod deferred;
 
@@ -18,24 +18,24 @@ use crate::conditions::status_json;
 use crate::reconciler::Control;
 use deferred::Unsure;
 
-/// How long a status that is about to change is kept back: the proxy says within milliseconds whether it serves, and
-/// a controller that was started again has nothing to say that is not said already.
+/// How long a status that is about to change is deferred. The proxy reports within milliseconds, and a restarted
+/// controller should not rewrite statuses that are already correct.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Tells the writer what it has to know.
+/// Feeds desired and observed statuses to the status writer.
 pub(super) struct Statuses {
     writer: StatusWriter,
-    /// Objects that were seen since it was last told what we want.
+    /// The objects observed since the last update of desired statuses.
     seen: BTreeSet<ObjectKey>,
-    /// Objects of whom the proxy has not said whether they are served.
+    /// The objects for which the proxy has not reported yet.
     unsure: Unsure,
-    /// Until when who serves may not have come back.
+    /// The end of the period in which proxies may still be reconnecting.
     expected: Instant,
 }
 
 impl Statuses {
-    /// `controllers` are the names of the classes that are ours; `absence` is how long those who serve may take to
-    /// come back to a controller that was started again.
+    /// `controllers` are our controller names. `absence` is how long proxies may take to reconnect after a
+    /// controller restart.
     pub(super) fn start(
         client: Client,
         controllers: Vec<Arc<str>>,
@@ -47,14 +47,14 @@ impl Statuses {
         Self { writer, seen: BTreeSet::new(), unsure: Unsure::default(), expected }
     }
 
-    /// What the API server holds.
+    /// Records the statuses that the API server holds.
     pub(super) fn see(&mut self, seen: Vec<Observation>) {
         self.seen.extend(seen.iter().map(|seen| seen.key.clone()));
         self.writer.observe(seen);
     }
 
-    /// What we want, of objects that were seen or judged anew: one of whom nothing is said may carry what we said
-    /// before.
+    /// Sets the desired status of the objects that were observed or changed. An observed object without a desired
+    /// status may still carry one that we wrote earlier.
     pub(super) fn want(&mut self, control: &Control, judged: BTreeSet<ObjectKey>) {
         let mut objects = std::mem::take(&mut self.seen);
         objects.extend(judged);
@@ -74,7 +74,7 @@ impl Statuses {
         }
     }
 
-    /// Waits until the proxy has kept somebody waiting for too long: what is known of them is said.
+    /// Waits until a deferral expires, and returns the objects whose status must now be written as it is.
     pub(super) async fn overdue(&self) -> BTreeSet<ObjectKey> {
         match self.unsure.next() {
             Some(next) => sleep_until(next).await,
@@ -84,7 +84,7 @@ impl Statuses {
     }
 }
 
-/// Whether it is not known yet if something is served.
+/// Whether a `Programmed` condition is still `Unknown`.
 fn awaits_the_proxy(status: &Status) -> bool {
     let is_unsure =
         |conditions: &[Condition]| verdict(conditions, "Programmed") == Some(&ConditionStatus::Unknown);

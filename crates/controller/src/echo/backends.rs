@@ -1,4 +1,4 @@
-//! Backends for Services that nobody stands behind, so that a first try needs nothing else.
+//! Echo backends for Services without endpoints (`run --echo`), so that a demo needs no real backend.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -16,7 +16,7 @@ use super::udp;
 use crate::Failure;
 use crate::address::reachable;
 
-/// The label that says who wrote an EndpointSlice, and our value of it.
+/// The label that marks the EndpointSlices created here, and its value.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "echo.portcullis.dev");
 
 /// Echo servers, one for each port of each Service without endpoints.
@@ -25,10 +25,10 @@ pub(crate) struct StandIns {
     standing: BTreeMap<ObjectKey, BTreeMap<Served, Standing>>,
 }
 
-/// A port of a Service, and what carries what comes there.
+/// The protocol and number of a Service port.
 type Served = (Transport, u16);
 
-/// An echo server, ended with this value.
+/// A running echo server. Dropping it stops the server.
 struct Standing {
     address: SocketAddr,
     task: AbortHandle,
@@ -41,23 +41,23 @@ impl Drop for Standing {
 }
 
 impl StandIns {
-    /// None yet. They will listen on this address; with a port other than 0 on that and those that follow it.
+    /// The servers will listen on this address. If its port is not 0, they use consecutive ports from there.
     pub(crate) fn on(address: SocketAddr) -> Self {
         Self { address, standing: BTreeMap::new() }
     }
 
-    /// Whether changes may have made a stand-in necessary or needless.
+    /// Whether the changes can affect which Services need an echo backend.
     pub(crate) fn concerns(changes: &ChangeSet) -> bool {
         changes.objects.iter().any(|key| matches!(key.kind, Kind::Service | Kind::EndpointSlice))
     }
 
-    /// Whether an object is the EndpointSlice of a stand-in.
+    /// Whether an object is the EndpointSlice of an echo backend.
     pub(crate) fn owns(object: &Object) -> bool {
         label(object, MANAGED_BY.0) == Some(MANAGED_BY.1)
     }
 
-    /// Starts and ends stand-ins so that every Service without endpoints has them and no other has; gives the
-    /// changes by which resolution learns of them.
+    /// Starts and stops servers so that exactly the Services without endpoints have them. Returns the EndpointSlice
+    /// changes.
     pub(crate) async fn adjust(&mut self, store: &Store) -> Result<Vec<Change>, Failure> {
         let services: BTreeMap<ObjectKey, &Service> =
             store.list(Kind::Service).filter_map(needy(store)).collect();
@@ -76,12 +76,12 @@ impl StandIns {
         Ok(changes)
     }
 
-    /// How many ports have a stand-in.
+    /// The number of ports that have an echo backend.
     pub(crate) fn count(&self) -> usize {
         self.standing.values().map(BTreeMap::len).sum()
     }
 
-    /// Stands for each port of a Service; says whether anything is different now.
+    /// Runs one server for each port of a Service. Returns whether anything changed.
     async fn stand_for(&mut self, key: &ObjectKey, service: &Service) -> Result<bool, Failure> {
         let wanted: BTreeSet<Served> = ports(service).map(|(_, port)| port).collect();
         let known = self.standing.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
@@ -119,7 +119,7 @@ impl StandIns {
         Ok(Standing { address, task: task.abort_handle() })
     }
 
-    /// The EndpointSlice that leads to a Service's stand-ins.
+    /// The EndpointSlice that points to a Service's echo servers.
     fn slice(&self, key: &ObjectKey, service: &Service) -> EndpointSlice {
         let standing = self.standing.get(key);
         let ports = ports(service).filter_map(|(name, served)| {
@@ -145,7 +145,7 @@ impl StandIns {
     }
 }
 
-/// Picks Services that could have endpoints and have none but ours.
+/// Selects Services that can have endpoints but have none other than echo backends.
 fn needy(store: &Store) -> impl Fn(&Object) -> Option<(ObjectKey, &Service)> {
     move |object| {
         let Object::Service(service) = object else { return None };
@@ -167,7 +167,7 @@ fn is_empty(slice: &Object) -> bool {
     }
 }
 
-/// A Service's ports of TCP and UDP, with their names.
+/// A Service's TCP and UDP ports, with their names.
 fn ports(service: &Service) -> impl Iterator<Item = (Option<String>, Served)> {
     let ports = service.spec.iter().filter_map(|spec| spec.ports.as_ref()).flatten();
     ports.filter_map(|port| {

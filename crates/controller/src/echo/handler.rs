@@ -1,4 +1,4 @@
-//! What the echo answers.
+//! The echo backend's request handler.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::query::Wish;
 
-/// The Service whose instance an echo pretends to be.
+/// The Service port that an echo backend stands in for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct StandsFor {
     /// `namespace/name`.
@@ -18,14 +18,14 @@ pub(crate) struct StandsFor {
     pub(crate) port: u16,
 }
 
-/// Answers each request with itself.
+/// Responds to each request with a description of it.
 #[derive(Debug, Default)]
 pub(crate) struct EchoAnswers {
-    /// For whom, if for somebody.
+    /// The Service that it stands in for, if any.
     pub(crate) stands_for: Option<StandsFor>,
 }
 
-/// A request as it arrived.
+/// A request as it was received.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Echoed<'a> {
@@ -46,7 +46,7 @@ struct Echoed<'a> {
     remote: String,
 }
 
-/// The values of a header: a list only where it came more than once.
+/// The values of a header: a list only if the header was repeated.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 enum Values {
@@ -86,7 +86,7 @@ impl EchoAnswers {
     }
 }
 
-/// Bytes that are no text show as U+FFFD: this is for reading, not for keeping.
+/// Invalid UTF-8 becomes U+FFFD, since the output is only for reading.
 fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_answered_as_it_came() {
+    fn the_response_describes_the_request() {
         let echo = EchoAnswers { stands_for: Some(StandsFor { service: "shop/cart".into(), port: 80 }) };
         let asked = request(
             http::Request::post("/a%20b?x=1&x=2")
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_named_where_it_stands_for_nobody() {
+    fn a_standalone_echo_names_no_service() {
         let plain = request(http::Request::get("/").header("Host", "a"), b"");
         assert_eq!(
             serde_json::to_value(EchoAnswers::default().echo(&plain)).unwrap(),

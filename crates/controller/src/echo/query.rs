@@ -1,21 +1,21 @@
-//! What the query of a request asks of the echo.
+//! The query parameters that control the echo response.
 
 use std::time::Duration;
 
-/// The longest delay that can be asked for.
+/// The longest delay that a request can ask for.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// How to answer.
+/// The requested delay and status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wish {
-    /// How long to wait first.
+    /// How long to wait before responding.
     pub(super) delay: Duration,
-    /// The status to answer with.
+    /// The response status.
     pub(super) status: u16,
 }
 
 impl Wish {
-    /// Reads a query; what it does not understand it leaves alone.
+    /// Parses a query string, ignoring unknown parameters and invalid values.
     pub(super) fn of(query: &str) -> Self {
         let mut wish = Self { delay: Duration::ZERO, status: 200 };
         for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
@@ -33,7 +33,7 @@ fn delay(value: &str) -> Option<Duration> {
     crate::parse_duration(value).ok().map(|delay| delay.min(LONGEST))
 }
 
-/// A final status; an interim one would leave the client waiting.
+/// Only final statuses: a 1xx would leave the client waiting.
 fn status(value: &str) -> Option<u16> {
     value.parse().ok().filter(|status| (200..=599).contains(status))
 }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_query_says_how_long_and_with_what() {
+    fn the_query_sets_delay_and_status() {
         let plain = Wish { delay: Duration::ZERO, status: 200 };
         assert_eq!(Wish::of(""), plain);
         assert_eq!(Wish::of("x=1&delay=oops&status=42"), plain);

@@ -1,4 +1,4 @@
-//! What EnvoyProxies make of Envoy's bootstrap.
+//! Envoy's bootstrap, as modified by an EnvoyProxy.
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::bootstrap::{Bootstrap, BootstrapType, JsonPatch};
@@ -8,22 +8,22 @@ use portcullis_resolve::{BootstrapJudge, Engine};
 use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
 use serde_json::Value;
 
-/// Envoy, serving objects from files.
+/// The Envoy engine for file mode.
 pub fn engine() -> Engine {
     judging(Engine::envoy_from_files())
 }
 
-/// The same engine, where an EnvoyProxy whose bootstrap cannot be is refused.
+/// Makes `engine` reject an EnvoyProxy whose bootstrap is invalid.
 pub fn judging(engine: Engine) -> Engine {
     engine.judging_bootstraps(BootstrapJudge(|wanted| changed(&usual(), wanted).map(drop)))
 }
 
-/// The bootstrap of an Envoy that nothing is said of.
+/// The default bootstrap.
 fn usual() -> Value {
     Options::new("local", "local", "").usual_bootstrap()
 }
 
-/// What an Envoy is started with that these settings govern, with Envoy's own names of fields.
+/// The bootstrap for these settings, with Envoy's own field names. The error says why `spec.bootstrap` is invalid.
 pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, String> {
     let mut options = Options::new("local", "local", "");
     options.metrics = Metrics { sinks, ..Metrics::of(settings) };
@@ -36,7 +36,7 @@ pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -
     }
 }
 
-/// A bootstrap after the change that an EnvoyProxy wants.
+/// Applies an EnvoyProxy's `spec.bootstrap` to a bootstrap.
 pub(crate) fn changed(default: &Value, wanted: &Bootstrap) -> Result<Value, String> {
     changed_bootstrap(default, &change(wanted)?).map_err(|error| error.to_string())
 }

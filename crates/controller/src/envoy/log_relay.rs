@@ -1,8 +1,8 @@
-//! Logs of the local Envoy that go to a pipe, a FIFO or a device.
+//! Relays the local Envoy's logs that go to a pipe, a FIFO or a device.
 //!
-//! Envoy opens and writes these with blocking calls: a FIFO without a reader stops its main thread, and with it every reload, and a
-//! full pipe stops all its logs while their buffers grow. So it is given a private FIFO in their place, which is always read, and
-//! its lines go on through a [`LogWriter`], which drops what it cannot write.
+//! Envoy opens and writes these with blocking calls. A FIFO without a reader blocks its main thread, and so every
+//! reload; a full pipe stalls all its logs while their buffers grow. Envoy therefore gets a private FIFO that is
+//! always read, and its lines are passed to a [`LogWriter`], which drops what it cannot write.
 
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -18,32 +18,32 @@ use portcullis_proxy::{Destination, LogWriter};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use tempfile::TempDir;
 
-/// The most bytes that wait to be written to one destination.
+/// The most bytes of Envoy's logs that are queued for one destination.
 pub const QUEUE_BYTES: usize = 16 << 20;
 
-/// Where a log goes that cannot be relayed.
+/// The destination of a log that cannot be relayed.
 const NOWHERE: &str = "/dev/null";
 
-/// The relays of one Envoy. Each lasts as long as this does, for Envoy never closes a log.
+/// The relays of one Envoy. None is stopped earlier, because Envoy never closes a log.
 #[derive(Default)]
 pub(crate) struct LogRelays {
     by_path: HashMap<Arc<str>, Relay>,
-    /// The listeners of the last model, each with what stands in its place: one that stays the same allocation is not
-    /// translated again.
+    /// The listeners of the last model, each with its replacement. Reusing the same allocation avoids translating
+    /// it again.
     listeners: HashMap<ListenerId, (Arc<Listener>, Arc<Listener>)>,
 }
 
 struct Relay {
     /// The FIFO that Envoy writes to.
     fifo: Arc<str>,
-    /// Keeps the reader from the end of the FIFO while no Envoy has it open.
+    /// Keeps the reader from seeing end of file while no Envoy has the FIFO open.
     open: File,
     reader: JoinHandle<()>,
     _folder: TempDir,
 }
 
 impl LogRelays {
-    /// A model in which the access logs that may block go to relays.
+    /// The model with every access log that could block redirected to a relay.
     pub(crate) fn model(&mut self, model: &Arc<Model>) -> Arc<Model> {
         let all = || model.ports.values().flat_map(|port| &port.listeners);
         let mut before = std::mem::take(&mut self.listeners);
@@ -77,7 +77,7 @@ impl LogRelays {
         }
     }
 
-    /// Envoy's arguments, in which the file of its own log is one that it can open without waiting.
+    /// Envoy's arguments, with `--log-path` replaced by a path that it can open without blocking.
     pub(crate) fn arguments(&mut self, arguments: &[Arc<str>]) -> Vec<String> {
         let mut is_path = false;
         let each = arguments.iter().map(|argument| {
@@ -91,7 +91,7 @@ impl LogRelays {
         each.collect()
     }
 
-    /// Envoy does not start if it cannot open its own log, which then goes to standard error.
+    /// Falls back to standard error, because Envoy does not start if it cannot open its own log.
     fn own_log(&mut self, wanted: &Arc<str>) -> Arc<str> {
         let path = self.path(wanted);
         let Err(error) = OpenOptions::new().create(true).append(true).open(&*path) else { return path };
@@ -99,7 +99,7 @@ impl LogRelays {
         "/dev/stderr".into()
     }
 
-    /// What Envoy is to open for a path.
+    /// The path that Envoy should open instead of `path`.
     fn path(&mut self, path: &Arc<str>) -> Arc<str> {
         if !may_block(Path::new(&**path)) {
             return Arc::clone(path);
@@ -116,14 +116,14 @@ impl LogRelays {
         }
     }
 
-    /// Waits until the lines of an Envoy that has ended are written, for [`LogWriter::FLUSH_TIMEOUT`] at most.
+    /// After Envoy has exited, waits up to [`LogWriter::FLUSH_TIMEOUT`] for its lines to be written.
     pub(crate) fn finish(self) {
         let closed = |Relay { open, reader, .. }| {
             drop(open);
             reader
         };
         for reader in self.by_path.into_values().map(closed).collect::<Vec<_>>() {
-            let _ = reader.join(); // there is nothing more to do about a panic
+            let _ = reader.join(); // a panic has already been reported
         }
     }
 }
@@ -145,7 +145,7 @@ impl Relay {
         let folder = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
         let fifo = folder.path().join("lines");
         mkfifoat(CWD, &fifo, Mode::RUSR | Mode::WUSR)?;
-        // Opened for both, a FIFO waits for no peer.
+        // Opening a FIFO for both reading and writing does not block.
         let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
         let lines = BufReader::new(File::open(&fifo)?);
         let writer = LogWriter::access_log(Some(destination), QUEUE_BYTES, &Arc::default())?;

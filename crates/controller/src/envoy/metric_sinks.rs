@@ -1,10 +1,10 @@
-//! Where Envoys send their metrics, as a part of their bootstrap.
+//! The metric sinks in Envoy's bootstrap.
 
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::MetricCollector;
 use portcullis_xds::{JsonError, Settings, static_cluster};
 
-/// The sinks of an Envoy that is to tell these. What cannot be said is left out, and logged.
+/// The sinks for these collectors. One that cannot be translated is logged and skipped.
 pub fn of(collectors: &[MetricCollector], settings: &Settings) -> Vec<MetricSink> {
     let sink = |(index, collector): (usize, &MetricCollector)| {
         let service = &collector.sink.cluster;

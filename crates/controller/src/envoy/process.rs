@@ -1,4 +1,4 @@
-//! The Envoy of this host: how `run` starts and ends it.
+//! Starts and stops the local Envoy process.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -20,16 +20,16 @@ use crate::Failure;
 /// The hidden subcommand of this binary that executes Envoy, tied to the lifetime of this process.
 const LAUNCH: &str = "launch";
 
-/// What an Envoy is started with.
+/// The settings for starting Envoy.
 pub(crate) struct Start<'s> {
     pub(crate) program: &'s Path,
-    /// Worker threads, if not as many as there are processors.
+    /// The number of worker threads; by default one per CPU.
     pub(crate) workers: Option<usize>,
-    /// Where metrics and health are told.
+    /// Where metrics and health checks are served.
     pub(crate) observed_at: Option<SocketAddr>,
-    /// What an EnvoyProxy says of it.
+    /// The EnvoyProxy that applies.
     pub(crate) settings: Option<&'s EnvoyProxySpec>,
-    /// Where it sends its metrics.
+    /// The metric sinks.
     pub(crate) metric_sinks: Vec<MetricSink>,
 }
 
@@ -43,7 +43,7 @@ impl Start<'_> {
         options.launcher = launcher()?;
         if let Some(settings) = self.settings {
             options.extra_args = plane.relays().arguments(&settings.extra_args);
-            // An API server fills the field in: its default says nothing.
+            // The API server defaults this field, so the default value counts as unset.
             if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
                 (options.log_level, options.component_log_level) = levels(Some(settings));
             }
@@ -60,22 +60,22 @@ impl Start<'_> {
     }
 }
 
-/// What an EnvoyProxy says of logs that says nothing of them.
+/// The default of an EnvoyProxy's `spec.logging`.
 fn default_logging() -> Logging {
     Logging { level: BTreeMap::from([("default".into(), LogLevel::Warn)]) }
 }
 
-/// A running Envoy, and the folder of its socket.
+/// A running Envoy, and the directory of its xDS socket.
 pub(crate) struct Running {
     envoy: Envoy,
     folder: TempDir,
 }
 
 impl Running {
-    /// Starts an Envoy that takes its resources from `plane`.
+    /// Starts an Envoy that gets its configuration from `plane`.
     pub(crate) async fn start(start: &Start<'_>, plane: &EnvoyPlane) -> Result<Self, Failure> {
         let unusable = |error: std::io::Error| Failure::new(format!("the socket for Envoy: {error}"));
-        // Nobody else may open what is in it (it is made with mode 0700): the resources hold keys.
+        // The directory has mode 0700, because the xDS resources contain private keys.
         let folder = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
         let socket = folder.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(unusable)?;
@@ -92,7 +92,7 @@ impl Running {
         Ok(Self { envoy, folder })
     }
 
-    /// Ready when Envoy has ended before it had its first configuration, with the reason.
+    /// Completes with the cause if Envoy exits before it is first configured.
     pub(crate) async fn failed(&self) -> Failure {
         match self.envoy.ready().await {
             Err(error) => Failure::new(error.to_string()),
@@ -100,7 +100,7 @@ impl Running {
         }
     }
 
-    /// Has it open its access logs anew, after their files were moved away.
+    /// Makes Envoy reopen its access logs, for log rotation.
     pub(crate) async fn reopen_logs(&self) {
         match self.envoy.admin().post("/reopen_logs").await {
             Ok(_) => tracing::info!("access logs are reopened; resources are watched and need no reload"),
@@ -108,7 +108,7 @@ impl Running {
         }
     }
 
-    /// Lets it finish what it has.
+    /// Drains and stops Envoy.
     pub(crate) async fn end(self, patience: Patience) {
         self.envoy.drain(patience).await;
         if let Err(error) = self.folder.close() {
@@ -117,7 +117,7 @@ impl Running {
     }
 }
 
-/// This program, which becomes Envoy once it has tied it to this process.
+/// The command that executes Envoy with its lifetime tied to this process.
 fn launcher() -> Result<Vec<OsString>, Failure> {
     let own =
         std::env::current_exe().map_err(|error| Failure::new(format!("where this program is: {error}")))?;

@@ -1,15 +1,14 @@
-//! Why a port cannot be bound, and what to do about it.
+//! Messages for ports that cannot be bound.
 
 use std::net::SocketAddr;
 
 use portcullis_model::{BindAddress, Transport};
 use portcullis_proxy::BindFailure;
 
-/// The first port that needs no privileges on Linux unless it is told otherwise
-/// (`net.ipv4.ip_unprivileged_port_start`).
+/// The lowest unprivileged port on Linux by default (`net.ipv4.ip_unprivileged_port_start`).
 const UNPRIVILEGED: u16 = 1024;
 
-/// Cause and remedy in one line, for the address that was tried: the model's with the offset.
+/// One line with the cause and a fix. It names the address that was tried, which includes the port offset.
 pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFailure) -> String {
     let BindAddress { ip, port, transport } = address;
     let Some(real) = port.checked_add(port_offset) else {
@@ -36,14 +35,14 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
         BindFailure::NotLocal => {
             "no interface of this machine has the address: correct it, or bring the interface up"
         }
-        // Told above, with the numbers.
+        // Handled above, where the message has the numbers.
         BindFailure::PortTooHigh => "lower --port-offset",
         BindFailure::Other(_) => "it is tried again",
     };
     format!("cannot listen on {address}{over}: {failure}; {remedy}")
 }
 
-/// The cause as statuses tell it.
+/// The cause as statuses report it.
 pub(crate) fn cause(failure: &BindFailure) -> portcullis_store::BindFailure {
     use portcullis_store::BindFailure as Cause;
     match failure {
@@ -64,9 +63,9 @@ mod tests {
         BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), port)
     }
 
-    /// Trying again cannot help, and no address has the port that would be needed.
+    /// Retrying cannot help, and there is no valid socket address to print.
     #[test]
-    fn a_port_beyond_the_last_says_which_numbers_to_change() {
+    fn a_port_above_65535_names_the_values_to_change() {
         let expected = "cannot listen on 127.0.0.1: port 60000 and --port-offset 18000 add up to more than 65535; \
                         lower --port-offset, or give the listener a lower port";
         assert_eq!(message(at(60_000), 18_000, &BindFailure::PortTooHigh), expected);
@@ -74,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_privileged_port_has_its_own_remedy() {
+    fn a_privileged_port_gets_its_own_hint() {
         let low = message(at(80), 0, &BindFailure::NoPermission);
         assert!(low.contains("127.0.0.1:80") && low.contains("--port-offset"), "{low}");
         assert!(!message(at(80), 8000, &BindFailure::NoPermission).contains("--port-offset"));

@@ -1,4 +1,4 @@
-//! What the log says of a change: a line a cause, and no more lines of a sort than anybody reads.
+//! The log lines for one change: one per cause, with a cap on similar lines.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use portcullis_store::{Change, Store};
 
 use crate::conditions::{Flip, is_good};
 
-/// Lines of one sort that one change may log.
+/// The most lines of one category that a change may log.
 const LINES: usize = 10;
-/// Names that a line lists.
+/// The most object names in a line.
 const NAMES: usize = 3;
-/// Reasons that only sum up what the conditions of an object's listeners say.
+/// Reasons that only summarize the conditions of an object's listeners.
 const SUMS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
 
-/// The lines of one change, counted by what they are about.
+/// Counts the lines of one change by category.
 #[derive(Debug, Default)]
 pub(super) struct News {
     wrong: BTreeMap<String, usize>,
@@ -23,9 +23,9 @@ pub(super) struct News {
 }
 
 impl News {
-    /// What flipped at an object: a line for conditions of one part that give the same message. What comes true as
-    /// one wishes is news only where it was false, and what cannot be told yet is none. `known` are messages that
-    /// the log has already.
+    /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A
+    /// healthy condition is logged only if it was unhealthy before, and `Unknown` never. `known` lists messages
+    /// that are already in the log.
     pub(super) fn flips(&mut self, flips: &[Flip], known: &[&str]) {
         let is_bad = |flip: &Flip| flip.status != "Unknown" && !is_good(&flip.condition, &flip.status);
         let parts_are_bad = flips.iter().any(|flip| is_bad(flip) && !flip.part.is_empty());
@@ -49,7 +49,7 @@ impl News {
         }
     }
 
-    /// A finding that no condition carries and that is new.
+    /// Logs a new diagnostic that no condition reports.
     pub(super) fn finding(&mut self, object: &ObjectKey, finding: &Diagnostic) {
         if is_shown(&mut self.wrong, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
@@ -57,14 +57,14 @@ impl News {
         }
     }
 
-    /// A finding that is gone though its object is not.
+    /// Logs that a diagnostic was resolved while its object still exists.
     pub(super) fn recovery(&mut self, object: &ObjectKey, finding: &Diagnostic) {
         if is_shown(&mut self.mended, finding.rule.code) {
             tracing::info!(%object, code = finding.rule.code, "no longer: {}", finding.message);
         }
     }
 
-    /// Says how much was left out.
+    /// Logs how many lines were suppressed.
     pub(super) fn end(self) {
         for (sort, count) in self.wrong.into_iter().filter(|(_, count)| *count > LINES) {
             tracing::warn!("{sort}: and {} more; `portcullis check` lists all", count - LINES);
@@ -75,7 +75,7 @@ impl News {
     }
 }
 
-/// Counts a line of a sort; says whether it is to be logged.
+/// Counts a line in its category, and returns whether it is under the cap.
 fn is_shown(counts: &mut BTreeMap<String, usize>, sort: &str) -> bool {
     let count = counts.entry(sort.to_owned()).or_default();
     *count += 1;
@@ -93,13 +93,13 @@ fn is_mended(flip: &Flip) -> bool {
     was_bad && is_good(&flip.condition, &flip.status)
 }
 
-/// Whether a finding is worth a line of the log: conditions say what is refused, and notes are for `check`.
+/// Whether to log a diagnostic. Errors already appear as conditions, and notes are only for `check`.
 pub(super) fn is_news(finding: &Diagnostic) -> bool {
     finding.severity() == Severity::Warning
 }
 
-/// What changes of files come to, such as `1 added (Gateway/default/web), 2 removed (…)`; none if they change no
-/// object that is written in them.
+/// A summary such as `1 added (Gateway/default/web), 2 removed (…)`, or `None` if no object defined in a file
+/// changed.
 pub(super) fn summary(changes: &[Change], store: &Store, sources: &Sources) -> Option<String> {
     let (mut added, mut changed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     for change in changes {
@@ -107,7 +107,7 @@ pub(super) fn summary(changes: &[Change], store: &Store, sources: &Sources) -> O
             Change::Put(object) => {
                 let key = object.key();
                 if sources.locate(&key, &portcullis_api::FieldPath::ROOT).is_none() {
-                    continue; // a Namespace that no file defines
+                    continue; // an implicit Namespace
                 }
                 if store.get(&key).is_some() { &mut changed } else { &mut added }.push(key);
             }

@@ -1,4 +1,4 @@
-//! What became of the addresses of the model.
+//! The bind results of the model's addresses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,20 +11,19 @@ use tokio::time::timeout;
 
 use crate::reconciler::bind_message;
 
-/// How long an address may take to be reported on: what is bound is reported at once, but for a proxy that drains, which
-/// binds nothing any more.
+/// How long to wait for a bind result. Results are immediate, except that a draining proxy binds nothing.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What is known of addresses.
+/// The bind error of each address, or `None` if it is bound.
 type Known = BTreeMap<BindAddress, Option<BindFailure>>;
 
-/// What became of each address that was to be bound: nothing, or why it is not.
+/// Tracks the bind results.
 pub(super) struct Bindings {
     known: watch::Sender<Known>,
 }
 
 impl Bindings {
-    /// Takes note of reports, on the current runtime, and logs what cannot be bound.
+    /// Spawns a task that records bind reports and logs failures.
     pub(super) fn follow(mut reports: UnboundedReceiver<Report>) -> Self {
         let known = watch::Sender::new(Known::new());
         let tell = known.clone();
@@ -40,12 +39,12 @@ impl Bindings {
         Self { known }
     }
 
-    /// Forgets what is said of addresses that a model does not have.
+    /// Forgets the results of addresses that are not in `model`.
     pub(super) fn keep(&self, model: &Model) {
         self.known.send_modify(|known| known.retain(|address, _| model.ports.contains_key(address)));
     }
 
-    /// Why an address of the model that is served cannot be bound, if so.
+    /// Waits for the bind result of an address in the current model, and returns its error, if any.
     pub(super) async fn failure(&self, address: BindAddress) -> Option<BindFailure> {
         let mut known = self.known.subscribe();
         let reported = known.wait_for(|known| known.contains_key(&address));
@@ -53,14 +52,14 @@ impl Bindings {
         reported.get(&address).cloned().flatten()
     }
 
-    /// The addresses that cannot be bound at present.
+    /// The addresses that currently cannot be bound.
     pub(super) fn failed(&self) -> Vec<BindAddress> {
         let known = self.known.borrow();
         known.iter().filter(|(_, failure)| failure.is_some()).map(|(address, _)| *address).collect()
     }
 }
 
-/// The words by which a controller knows that an address cannot be bound, and why.
+/// The NACK message for a bind error. The controller parses the cause from it.
 pub(super) fn words(address: BindAddress, failure: &BindFailure) -> String {
     let cause = match failure {
         BindFailure::InUse => "Address already in use",
@@ -78,9 +77,8 @@ mod tests {
     use super::*;
     use crate::envoy::bind_failure;
 
-    /// A controller finds the cause in them.
     #[test]
-    fn words_keep_the_cause() {
+    fn the_controller_can_parse_the_cause() {
         let address = BindAddress::tcp([0, 0, 0, 0].into(), 80);
         for failure in [BindFailure::InUse, BindFailure::NoPermission, BindFailure::NotLocal] {
             assert_eq!(bind_failure(&words(address, &failure)), failure);

@@ -1,4 +1,4 @@
-//! Which controller a proxy trusts, and what it shows it.
+//! The proxy's side of mTLS with the controller.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use tokio::sync::watch;
 
 use crate::mtls;
 
-/// Follows `ca.crt`, `tls.crt` and `tls.key` of a folder; nothing while they are not all there.
+/// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory. The value is `None` until all three exist.
 pub(super) fn follow(folder: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
     let (told, tls) = watch::channel(None);
     mtls::follow(folder, None, told, client);
     tls
 }
 
-/// Connects to whoever shows a controller's certificate of an authority that is trusted.
+/// A client configuration that accepts any controller certificate from a trusted CA.
 fn client(own: &Issued) -> Result<ClientConfig, String> {
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
     let verifier = Arc::new(OfController { roots: mtls::roots(own)?, algorithms });
@@ -35,8 +35,7 @@ fn client(own: &Issued) -> Result<ClientConfig, String> {
     Ok(config)
 }
 
-/// Trusts the certificates of controllers, by the name that they have wherever they are reached (SPIFFE), not by that
-/// place.
+/// Verifies a controller by its SPIFFE ID instead of the host name it was reached at.
 #[derive(Debug)]
 struct OfController {
     roots: RootCertStore,
@@ -98,9 +97,9 @@ mod tests {
 
     use super::*;
 
-    /// A controller's certificate of our authority is trusted; that of a proxy of our own is not, nor another authority's.
+    /// A proxy certificate from the same CA is rejected, and so is a controller certificate from another CA.
     #[test]
-    fn a_controller_is_who_says_so_under_our_authority() {
+    fn only_a_controller_certificate_from_our_ca_is_trusted() {
         let now = SystemTime::now();
         let (ours, other) = (Authority::new(now).unwrap(), Authority::new(now).unwrap());
         let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;

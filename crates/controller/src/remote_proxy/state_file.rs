@@ -1,4 +1,4 @@
-//! The last complete configuration, in a file: a proxy that starts while no controller is there serves with it.
+//! Saves the last complete configuration, so that a proxy can start while no controller is reachable.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -15,12 +15,12 @@ use crate::Failure;
 
 /// The name of the file.
 const FILE: &str = "configuration";
-/// The least time between two files: changes that come close together are written as one.
+/// The minimum time between writes. Changes within it are written together.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long the last file may take at the end.
+/// How long the final write may take at shutdown.
 const LAST: Duration = Duration::from_secs(5);
 
-/// The file of a fleet.
+/// The state file of one fleet's proxy.
 pub(super) struct Cache {
     file: PathBuf,
     fleet: Arc<str>,
@@ -28,14 +28,13 @@ pub(super) struct Cache {
     writing: JoinHandle<()>,
 }
 
-/// Who says what the file shall hold.
+/// Sets the content of the file.
 pub(super) type Writer = watch::Sender<Option<Held>>;
 
 impl Cache {
-    /// Begins to write, on the current runtime, whatever is said to be newest.
+    /// Spawns the task that writes the latest configuration.
     ///
-    /// # Errors
-    /// When there is no folder for it.
+    /// If the directory cannot be created.
     pub(super) fn open(folder: &Path, fleet: &str) -> Result<Cache, Failure> {
         std::fs::create_dir_all(folder).map_err(|error| {
             Failure::new(format!("cannot make {}: {error}", folder.display()))
@@ -47,7 +46,7 @@ impl Cache {
         Ok(Cache { file, fleet, newest, writing })
     }
 
-    /// What the file holds, if it is whole and this fleet's.
+    /// The saved configuration, if the file is intact and belongs to this fleet.
     pub(super) fn read(&self) -> Option<Held> {
         let file = self.file.display();
         let bytes = match std::fs::read(&self.file) {
@@ -67,12 +66,12 @@ impl Cache {
         }
     }
 
-    /// Who says what the file shall hold.
+    /// A handle that sets the content of the file.
     pub(super) fn writer(&self) -> Writer {
         self.newest.clone()
     }
 
-    /// Waits until what was said last is written; nobody may say more.
+    /// Waits for the final write. All writers must have been dropped.
     pub(super) async fn end(self) {
         drop(self.newest);
         if timeout(LAST, self.writing).await.is_err() {
@@ -81,7 +80,7 @@ impl Cache {
     }
 }
 
-/// Writes what is newest until nobody says more.
+/// Writes the latest configuration until all senders are dropped.
 async fn write_all(file: PathBuf, fleet: Arc<str>, mut said: watch::Receiver<Option<Held>>) {
     let mut failing = None;
     while said.changed().await.is_ok() {
@@ -102,13 +101,13 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut said: watch::Receiver<Opt
     }
 }
 
-/// Ready when nobody says more.
+/// Completes when all senders are dropped.
 async fn ended(said: &watch::Receiver<Option<Held>>) {
     let mut said = said.clone();
     while said.changed().await.is_ok() {}
 }
 
-/// Puts a file with these bytes, for its owner's eyes alone, in the place of the one before: at once, or not at all.
+/// Replaces the file atomically. Only its owner can read it.
 fn write(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = file.parent().unwrap_or(Path::new("."));
     let mut new = NamedTempFile::new_in(folder)?;
@@ -123,9 +122,9 @@ mod tests {
 
     use super::*;
 
-    /// What was said last is in the file at the end, however soon that comes; only its owner reads it.
+    /// The latest configuration is written even if shutdown follows at once, with mode 0600.
     #[tokio::test]
-    async fn what_is_newest_at_the_end_is_kept() {
+    async fn the_latest_configuration_is_saved_at_shutdown() {
         let folder = tempfile::tempdir().unwrap();
         let cache = Cache::open(&folder.path().join("state"), "site/web").unwrap();
         assert_eq!(cache.read(), None);

@@ -1,4 +1,4 @@
-//! From what a controller gives to what is served.
+//! Applies xDS updates to the proxy.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use portcullis_xds::{Held, ResourceType, Taker, Update, Versions, address_of, na
 use super::bindings::{self, Bindings};
 use super::state_file::Writer;
 
-/// Takes what comes, and has it served.
+/// Assembles received resources into a model and serves it.
 pub(super) struct Intake {
     assembly: Assembly,
     held: Held,
@@ -22,14 +22,14 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    /// Begins with nothing.
+    /// Starts with no resources.
     pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, cache: Writer) -> Self {
         let (assembly, held) = (Assembly::new(), Held::default());
         Self { assembly, held, served: None, proxy, bindings, cache }
     }
 
-    /// Begins with what was held before. What of it cannot be understood, as another release may have written it, is left
-    /// out.
+    /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
+    /// skipped.
     pub(super) fn restore(&mut self, held: &Held) {
         for kind in ResourceType::NATIVE {
             let changed: Vec<Received> = held.of(kind).collect();
@@ -48,19 +48,19 @@ impl Intake {
         }
     }
 
-    /// Takes what there is of a type; gives what is refused of it.
+    /// Applies the changes to one resource type. Returns the resources that were rejected.
     fn put(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
         removed.iter().for_each(|name| self.held.remove(kind, name));
         let mut taken = Held::default();
         changed.iter().for_each(|resource| taken.put(kind, resource));
         let refused = self.assembly.apply(kind, changed, removed);
-        // The version of before stays.
+        // A rejected resource keeps its previous version.
         refused.iter().for_each(|refused| taken.remove(kind, &refused.name));
         self.held.extend(taken);
         refused
     }
 
-    /// Has the newest complete model served, and keeps what it was made of.
+    /// Serves the latest complete model, and saves its resources.
     fn serve(&mut self) {
         let Some(model) = self.assembly.model() else { return };
         if self.served.as_ref().is_some_and(|served| Arc::ptr_eq(served, &model)) {
@@ -74,7 +74,7 @@ impl Intake {
         }
     }
 
-    /// Lets go of ports that cannot be bound: whoever gave them does not count on them, and gives them again.
+    /// Forgets ports that cannot be bound, so that the controller sends them again.
     fn let_go(&mut self, ports: &[String]) {
         if !ports.is_empty() {
             self.put(ResourceType::NativePort, Vec::new(), ports);
@@ -82,7 +82,7 @@ impl Intake {
         }
     }
 
-    /// Why ports cannot be bound, of those that are served now.
+    /// The bind errors of those `ports` that are in the current model.
     async fn unbound(&self, ports: &[String]) -> Vec<Refused> {
         let mut refused = Vec::new();
         for name in ports {
@@ -100,7 +100,7 @@ impl Intake {
 
 impl Taker for Intake {
     fn held(&mut self) -> Versions {
-        // Served from before a controller was there.
+        // These ports came from the state file, before a controller was connected.
         let unbound: Vec<String> =
             self.bindings.failed().iter().map(|address| name_of(address).to_string()).collect();
         self.let_go(&unbound);

@@ -1,4 +1,4 @@
-//! `run --envoy PROGRAM`: the same resources, served by an Envoy of this host.
+//! Standalone mode with a local Envoy.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -62,7 +62,7 @@ impl Standalone {
         Ok(())
     }
 
-    /// Has everything served anew that changes, until the process is told to end.
+    /// Applies changes until a shutdown signal arrives.
     async fn follow(
         &self,
         control: &mut Control,
@@ -85,7 +85,7 @@ impl Standalone {
     }
 }
 
-/// Lets Envoy finish, which says after a delay that it ends; a second signal cuts it short.
+/// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
 async fn end(
     running: Running,
     plane: &EnvoyPlane,

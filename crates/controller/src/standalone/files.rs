@@ -1,4 +1,4 @@
-//! What the files say from now on, and what is wrong with them.
+//! Watches the manifests and logs their errors.
 
 use std::collections::BTreeSet;
 
@@ -6,23 +6,23 @@ use portcullis_api::{Diagnostic, Severity};
 use portcullis_files::Watcher;
 use portcullis_store::Change;
 
-/// Files that are followed.
+/// The watched files.
 pub(super) struct Files {
-    /// None once nothing can change any more, as with standard input.
+    /// `None` once nothing can change, as with standard input.
     watcher: Option<Watcher>,
-    /// What is wrong with them, as it was last logged.
+    /// The errors and warnings that were last logged.
     wrong: BTreeSet<String>,
 }
 
 impl Files {
-    /// Follows files that were read with these findings.
+    /// `diagnostics` are those of the initial load.
     pub(super) fn new(watcher: Watcher, diagnostics: &[Diagnostic]) -> Self {
         let mut files = Self { watcher: Some(watcher), wrong: BTreeSet::new() };
         files.tell(diagnostics);
         files
     }
 
-    /// The next changes; never, once nothing can change any more. Nothing is lost when the future is dropped.
+    /// The next changes. Never completes once nothing can change. Cancel safe.
     pub(super) async fn next(&mut self) -> Vec<Change> {
         while let Some(watcher) = &mut self.watcher {
             match watcher.next().await {
@@ -36,7 +36,7 @@ impl Files {
         std::future::pending().await
     }
 
-    /// Logs what is newly wrong, and when all is well again.
+    /// Logs new errors and warnings, and when all are resolved.
     fn tell(&mut self, diagnostics: &[Diagnostic]) {
         let wrong = wrong(diagnostics);
         for diagnostic in diagnostics {
@@ -52,7 +52,7 @@ impl Files {
     }
 }
 
-/// What needs a change. Notes are for `check`: files that have some are good.
+/// The errors and warnings. Notes need no action.
 fn wrong(diagnostics: &[Diagnostic]) -> BTreeSet<String> {
     diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(text).collect()
 }
@@ -86,7 +86,7 @@ mod tests {
     static REFUSED: Rule = Rule { code: "PC0203", severity: Severity::Error, summary: "", hint: "" };
 
     #[test]
-    fn files_with_notes_are_good() {
+    fn notes_are_not_problems() {
         let found = [&NOTE, &REFUSED].map(|rule| Diagnostic::new(rule, FieldPath::ROOT, "message"));
         assert_eq!(wrong(&found).len(), 1);
         assert_eq!(wrong(&found[..1]), BTreeSet::new());

@@ -1,4 +1,4 @@
-//! Sockets over a socket (`SCM_RIGHTS`, unix(7)).
+//! Passes file descriptors over a Unix socket (`SCM_RIGHTS`, unix(7)).
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -11,14 +11,14 @@ use rustix::net::{
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
-/// Descriptors in a message; the kernel takes 253 at most.
+/// Descriptors per message; the kernel's limit is 253.
 const BATCH: usize = 64;
-/// Goes with some descriptors.
+/// The tag of a message with descriptors.
 const SOME: u8 = b's';
-/// Goes with none: there are no more.
+/// The tag of the final message, which has none.
 const END: u8 = b'e';
 
-/// Sends sockets, and that these were all.
+/// Sends sockets, followed by the end marker.
 pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result<()> {
     for batch in sockets.chunks(BATCH) {
         let batch: Vec<BorrowedFd<'_>> = batch.iter().map(AsFd::as_fd).collect();
@@ -51,7 +51,7 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     }
 }
 
-/// Receives a message, a byte and what goes with it.
+/// Receives one message: a tag byte and its descriptors.
 fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Result<u8> {
     let mut tag = [0];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];

@@ -1,4 +1,4 @@
-//! What the processes say to each other: sockets, and a text about them with its length before it.
+//! A message between the two processes: sockets, then a length-prefixed payload.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -8,7 +8,7 @@ use tokio::net::UnixStream;
 
 use super::descriptors;
 
-/// The longest text, in bytes: several times what is said of a thousand workers at a hundred ports.
+/// The largest payload, in bytes: several times what a thousand workers on a hundred ports need.
 const LONGEST: u32 = 64 << 20;
 
 pub(super) async fn send(stream: &mut UnixStream, text: &[u8], sockets: &[OwnedFd]) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! What is served, in a form that a person can copy into a shell.
+//! Sample commands that reach each served rule.
 
 mod l4;
 
@@ -13,17 +13,17 @@ use portcullis_model::{
     Rule, Target, Transport, ValueMatch,
 };
 
-/// A request that meets a rule.
+/// A request that matches a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sample {
     /// The command that sends it.
     pub(crate) command: String,
-    /// What becomes of it.
+    /// Its backends, or its local reply.
     pub(crate) leads_to: String,
 }
 
-/// A sample for each rule of each listener that is bound, in the order of ports, listeners, routes and rules. Rules
-/// that only regular expressions describe have none.
+/// One sample per rule of each bound listener, ordered by port, listener, route and rule. A rule whose matches all
+/// use regular expressions has none.
 pub(crate) fn samples(
     model: &Model,
     port_offset: u16,
@@ -31,7 +31,7 @@ pub(crate) fn samples(
 ) -> impl Iterator<Item = Sample> {
     let mut seen = HashSet::new();
     let bound = model.ports.iter().filter(move |(address, _)| is_bound(**address));
-    // What comes by HTTP/3 comes by the others too, and what listens on several addresses is the same everywhere.
+    // HTTP/3 serves the same rules as TCP, and a listener is the same on all its addresses.
     let ports = bound.filter(|(address, port)| !(address.transport == Transport::Udp && port.speaks_quic()));
     let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
     ports.flat_map(move |(address, port)| {
@@ -40,7 +40,7 @@ pub(crate) fn samples(
     })
 }
 
-/// Whether anything is served by what is bound.
+/// Whether any bound listener has an HTTP or gRPC route.
 pub(crate) fn has_routes(model: &Model, is_bound: impl Fn(BindAddress) -> bool) -> bool {
     let bound = model.ports.iter().filter(|(address, _)| is_bound(**address));
     let mut listeners = bound.flat_map(|(_, port)| &port.listeners);
@@ -66,7 +66,7 @@ fn of_listener(
     l4::samples(listener, address, port).into_iter().chain(of_routes)
 }
 
-/// A host that both the listener and the route take; `None` where any will do is the address itself.
+/// The most specific hostname that both the listener and the route match.
 fn host(listener: &Listener, route: &Route) -> Option<HostPattern> {
     let common = route.hostnames.iter().filter_map(|hostname| hostname.meet(&listener.hostname));
     common.max_by_key(|hostname| hostname.rank()).cloned()
@@ -110,7 +110,7 @@ impl Site<'_> {
         Some(command)
     }
 
-    /// The host of the URL: a name, or the address where any name will do.
+    /// The URL's host: a name, or the address if any host matches.
     fn host_name(&self) -> String {
         match self.host {
             HostPattern::Exact(name) => name.as_str().to_owned(),
@@ -123,7 +123,8 @@ impl Site<'_> {
         }
     }
 
-    /// What curl has to be told about a name that nobody resolves. Names under `localhost` it knows (RFC 6761).
+    /// The `--resolve` argument for a name that is not in DNS. curl resolves names under `localhost` itself (RFC
+    /// 6761).
     fn resolve(&self, host: &str) -> Option<String> {
         let known =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);
@@ -139,7 +140,7 @@ fn path(wanted: &PathMatch) -> Option<&str> {
         PathMatch::Exact(path) => Some(path),
         PathMatch::Prefix(prefix) if prefix.is_empty() => Some("/"),
         PathMatch::Prefix(prefix) => Some(prefix),
-        PathMatch::Regex(_) | PathMatch::Call(_) => None, // curl makes no calls
+        PathMatch::Regex(_) | PathMatch::Call(_) => None, // curl cannot make gRPC calls
     }
 }
 
@@ -153,7 +154,7 @@ fn query(wanted: &Match) -> Option<String> {
     Some(query)
 }
 
-/// Percent-encoded but for what a query may hold anywhere.
+/// Percent-encodes everything except unreserved characters.
 fn encoded(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
@@ -198,7 +199,7 @@ fn leads_to(model: &Model, rule: &Rule) -> String {
     }
 }
 
-/// Whether there is an instance that takes requests. Host names may yet turn out to have none.
+/// Whether the cluster has any endpoint. A hostname may still resolve to no address.
 fn has_endpoint(model: &Model, cluster: &ClusterKey) -> bool {
     model.endpoints.get(&cluster.endpoints).is_some_and(|endpoints| !endpoints.endpoints.is_empty())
 }

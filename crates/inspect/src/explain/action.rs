@@ -1,4 +1,4 @@
-//! What a rule does with a request.
+//! The filters, backends and outcome of the matched rule.
 
 use std::time::Duration;
 
@@ -16,15 +16,15 @@ use super::explanation::{
 };
 use super::query::Question;
 
-/// Host and path of a request, as filters find them.
+/// The host and path of a request, before filters.
 struct Url<'r> {
-    /// Host as the client wrote it, port and upper case included: backends see it unchanged.
+    /// The Host header as sent, with port and case, which is what backends receive.
     authority: &'r str,
     path: &'r str,
     prefix_len: Option<usize>,
 }
 
-/// Notes filters, backends and outcome.
+/// Records the filters in the order in which they run, the backends and the outcome.
 pub(super) fn note<H: HeaderSource + ?Sized>(
     model: &Model,
     question: &Question,
@@ -65,7 +65,7 @@ pub(super) fn note<H: HeaderSource + ?Sized>(
     }
 }
 
-/// A filter that asks about a request for a path.
+/// Describes an ExternalAuth filter for a request with this path.
 pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
     FilterView::ExternalAuth {
         object: Object::of(&auth.origin),
@@ -77,7 +77,7 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
     }
 }
 
-/// Notes that the filter answers, and no backend.
+/// Records that the CORS filter responds instead of a backend.
 pub(super) fn note_preflight(question: &Question, rule: &Rule, answer: &mut Answer) {
     let allowed = rule.cors().is_some_and(|cors| origin(question).is_some_and(|origin| cors.allows(origin)));
     let message = if allowed { "the origin may use the rule" } else { "the origin may not use the rule" };
@@ -90,8 +90,8 @@ fn respond(answer: &mut Answer, status: u16, reason: &'static str, message: &str
     (answer.status, answer.reason, answer.message) = (Some(status), Some(reason), Some(message.to_owned()));
 }
 
-/// Where no backend with a share takes requests, the gateway answers all of them: here as for the greatest share.
-/// That is still a forward where only endpoints are lacking, for they come and go.
+/// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
+/// endpoints are transient, so that outcome remains `Forward`.
 fn note_if_none_takes_requests(answer: &mut Answer) {
     let sharing = || answer.backends.iter().filter(|backend| backend.weight > 0);
     if sharing().any(|backend| backend.status.is_none()) {
@@ -146,7 +146,7 @@ fn view(
     }
 }
 
-/// The endpoints as a proxy that stands there uses them.
+/// The endpoints, and whether a proxy at this locality uses each.
 pub(super) fn endpoint_views(endpoints: &Endpoints, at: &Locality) -> Vec<EndpointView> {
     let selection = Selection::of(endpoints, at);
     let view = |endpoint: &Endpoint| {
@@ -197,7 +197,7 @@ impl Url<'_> {
         }
     }
 
-    /// Without the port, and otherwise as written.
+    /// The host as sent, without the port.
     fn host(&self) -> &str {
         match self.authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => host,
@@ -209,7 +209,8 @@ impl Url<'_> {
         rewritten(change, self.path, self.prefix_len).into_owned()
     }
 
-    /// Host and path that a backend sees: of two changes its own holds, for both mean what the rule matched.
+    /// The host and path that a backend receives. Each rewrite applies to the original request, so the last one in
+    /// the chain wins.
     fn forwarded(&self, chain: &FilterChain<'_>) -> (String, String) {
         let filters = || chain.rule.iter().chain(&chain.backend).rev().copied();
         let host = filters().find_map(Filter::host).unwrap_or(self.authority);
@@ -227,7 +228,7 @@ impl Url<'_> {
             CompiledRedirect::compile(redirect, question.scheme, listener.port, question.port_offset)?;
         let query = question.query.as_deref();
         let location = compiled.location(self.host(), self.path, query.map(str::as_bytes), self.prefix_len);
-        Ok(location.unwrap_or_default()) // a question names a host
+        Ok(location.unwrap_or_default()) // a query always has a host
     }
 }
 
@@ -243,7 +244,7 @@ fn rewrite(filter: &Filter) -> Option<&RewriteUrl> {
     }
 }
 
-/// The origin that the request names.
+/// The request's Origin header.
 fn origin(question: &Question) -> Option<&[u8]> {
     let origin = question.headers.iter().find(|(name, _)| name.as_str() == "origin");
     origin.map(|(_, origin)| origin.as_bytes())
@@ -294,7 +295,7 @@ fn timeouts(timeouts: &Timeouts) -> Option<TimeoutsView> {
     })
 }
 
-/// As the Gateway API writes durations (GEP-2257), in milliseconds where seconds do not suffice.
+/// Formats a Gateway API duration (GEP-2257), in milliseconds unless it is whole seconds.
 fn duration(duration: Duration) -> String {
     match duration.subsec_millis() {
         0 => format!("{}s", duration.as_secs()),

@@ -1,4 +1,4 @@
-//! What a running proxy knows of endpoints, asked at its admin address.
+//! Live endpoint states from the admin endpoint of a running proxy.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,10 +9,10 @@ use portcullis_proxy::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
 
-/// How long the proxy may take to answer: it does so from memory.
+/// The connect and read timeout. The proxy responds from memory.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Asks a running proxy.
+/// Fetches `/endpoints`.
 pub(super) fn ask(admin: SocketAddr) -> Result<EndpointsReport, Failure> {
     let answer = exchange(admin).map_err(|error| {
         Failure::new(format!("the proxy at {admin} cannot be asked: {error}"))
@@ -25,7 +25,7 @@ pub(super) fn ask(admin: SocketAddr) -> Result<EndpointsReport, Failure> {
     })
 }
 
-/// One request, and its answer to the end of the connection.
+/// Sends the request and reads until the connection closes.
 fn exchange(admin: SocketAddr) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&admin, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -35,8 +35,7 @@ fn exchange(admin: SocketAddr) -> io::Result<String> {
     Ok(answer)
 }
 
-/// Corrects an answer by what the proxy says: which endpoints it uses, and why not the others. What it does not know stays
-/// as it was resolved.
+/// Overlays the live state of each endpoint. Endpoints that the proxy does not report keep their resolved state.
 pub(super) fn heed<'a>(
     report: &EndpointsReport,
     protocol: &str,
@@ -55,7 +54,7 @@ pub(super) fn heed<'a>(
     }
 }
 
-/// A `Backend` has no port in the report, whatever the reference says.
+/// The report has no port for a `Backend`, even if the reference has one.
 fn is_of(known: &ReportedBackend, object: &Object, port: Option<u16>) -> bool {
     *known.kind == *object.kind
         && *known.namespace == *object.namespace

@@ -1,4 +1,4 @@
-//! The other rules, and why they do not take the request.
+//! The other rules, and why they lost or did not match.
 
 use std::sync::Arc;
 
@@ -12,50 +12,50 @@ use super::explanation::{Object, RuleView};
 
 type Asked<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 
-/// A rule that did not take the request.
+/// A rule that was not selected.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Candidate {
     pub(crate) route: Object,
     pub(crate) rule: RuleView,
-    /// The match that came nearest.
+    /// Its closest match.
     #[serde(rename = "match")]
     pub(crate) matched: MatchView,
     pub(crate) verdict: CandidateVerdict,
     /// What did not match (`path`, `method`, `header`, `queryParam`) or what decided (`kind`, `hostname`, `pathKind`,
     /// `pathLength`, `service`, `call`, `method`, `headers`, `queryParams`, `age`, `name`, `ruleOrder`, `matchOrder`).
     pub(crate) by: &'static str,
-    /// The same, to a person.
+    /// The same as a sentence.
     pub(crate) detail: String,
-    /// The rule that takes every request of this one first, whatever the request.
+    /// The rule that shadows this one for every request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shadowed_by: Option<Shadow>,
 }
 
-/// Whether a rule would have taken the request.
+/// Whether a rule matches the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum CandidateVerdict {
-    /// It would, but another came first.
+    /// It matches, but another rule has precedence.
     Lost,
-    /// It would not.
+    /// It does not match.
     Unmatched,
 }
 
-/// A rule that covers another.
+/// A rule that shadows another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Shadow {
     pub(crate) route: Object,
     pub(crate) rule: RuleView,
 }
 
-/// A match of a rule, in the words of its resource.
+/// A match of a rule, in Gateway API terms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MatchView {
-    /// Its place in the rule's `matches`, from 0.
+    /// Its zero-based index in the rule's `matches`.
     pub(crate) index: usize,
-    /// The route's hostname that takes the host; absent where the route has none.
+    /// The route's hostname that matches; absent if the route has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) hostname: Option<String>,
     pub(crate) path: ValueView,
@@ -67,7 +67,7 @@ pub(crate) struct MatchView {
     pub(crate) query_params: Vec<ValueView>,
 }
 
-/// A path, or a header or query parameter by its name.
+/// A path, header or query parameter match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ValueView {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ pub(crate) struct ValueView {
     pub(crate) value: String,
 }
 
-/// The rules of a trace but the one that won, each with the match that came nearest.
+/// The rules of a trace other than the winner, each with its closest match.
 pub(super) fn of(traced: &Traced<'_, ()>, table: &ListenerTable<()>, request: &Asked<'_>) -> Vec<Candidate> {
     let shadows = shadowed(table.listener());
     let won = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
@@ -94,7 +94,7 @@ pub(super) fn of(traced: &Traced<'_, ()>, table: &ListenerTable<()>, request: &A
     rules.iter().filter_map(|tried| candidate(tried, &shadows, request)).collect()
 }
 
-/// How much of a match fits.
+/// How close a match came; higher is closer.
 fn nearness(tried: &Tried<'_, ()>) -> u8 {
     match tried.verdict {
         Verdict::Unmatched(Mismatch::Path) => 0,
@@ -122,7 +122,7 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &Asked<'_>) -
     Some(Candidate { route, rule: RuleView::of(rule), matched, verdict, by, detail, shadowed_by })
 }
 
-/// The rule that covers a rule, if all of its matches are covered.
+/// The rule that shadows `rule`, if all of its matches are shadowed.
 fn covering(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
     let of_rule: Vec<_> = shadows.iter().filter(|shadow| Arc::ptr_eq(&shadow.rule, rule)).collect();
     let by = &of_rule.first()?.by;

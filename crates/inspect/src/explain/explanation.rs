@@ -1,4 +1,4 @@
-//! What is answered; its JSON form is what programs read, so its fields keep their names.
+//! The explanation of a request. Its JSON keys and values are a stable interface.
 
 use portcullis_model::{Listener, Origin, Rule};
 use portcullis_proxy::{Reason, grpc_answer};
@@ -10,28 +10,28 @@ use super::query::Question;
 use super::scheme_name;
 use crate::offline::UnservedRoute;
 
-/// What becomes of a request, and why. Fields that do not apply are absent.
+/// What happens to a request, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Answer {
     pub(crate) outcome: Outcome,
-    /// Where the gateway answers itself: with this status. A rejected connection has none.
+    /// The status of a local reply. A rejected connection has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<u16>,
-    /// Where the answer is a gRPC trailers-only answer: its grpc-status.
+    /// The grpc-status of a trailers-only local reply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) grpc_status: Option<u8>,
-    /// The reason code that access log and metrics have, where the gateway answers itself.
+    /// The reason code of a local reply, as in access logs and metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<&'static str>,
-    /// The reason, to a person.
+    /// The reason as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
-    /// Where a redirect leads.
+    /// The Location of a redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
     pub(crate) request: Asked,
-    /// The address and port whose listeners were asked, before any port offset.
+    /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -40,10 +40,10 @@ pub(crate) struct Answer {
     pub(crate) gateway: Option<Object>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) listener: Option<ListenerView>,
-    /// What runs on the request before a rule is looked for, in this order.
+    /// The filters that run before route matching, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listener_filters: Vec<FilterView>,
-    /// The port's other listeners that take the host, and why they lost.
+    /// The port's other listeners that match the host, and why they lost.
     pub(crate) rival_listeners: Vec<Rival>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) route: Option<Object>,
@@ -57,26 +57,26 @@ pub(crate) struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) retry: Option<RetryView>,
     pub(crate) backends: Vec<BackendView>,
-    /// Every other rule under a hostname that takes the host, in the order of precedence.
+    /// Every other rule whose hostname matches, in order of precedence.
     pub(crate) candidates: Vec<Candidate>,
-    /// Where nothing takes the request: what nearly does, the nearest first.
+    /// If nothing matches: the near misses, closest first.
     pub(crate) nearest: Vec<String>,
     /// Routes for this host and port that are attached to listeners which are not served.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) not_served: Vec<UnservedRoute>,
 }
 
-/// What becomes of a request.
+/// What happens to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     /// It is sent to a backend.
     Forward,
-    /// It is answered with a redirect.
+    /// It gets a redirect.
     Redirect,
-    /// The rule that takes it makes the gateway answer itself.
+    /// The matching rule produces a local reply.
     Respond,
-    /// No rule takes it: the gateway answers with an error, or ends the connection before an answer.
+    /// No rule matches: the gateway responds with an error or closes the connection.
     Reject,
 }
 
@@ -105,25 +105,25 @@ pub(crate) struct Object {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Tls {
-    /// Absent where the client connects to an address.
+    /// The SNI; absent if the client connects to an IP address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) server_name: Option<String>,
-    /// The listener that the server name chose.
+    /// The listener that the SNI selected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) listener: Option<ListenerView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) certificate: Option<CertificateView>,
 }
 
-/// The certificate that a client meets which verifies every kind of key.
+/// The certificate presented to a client that supports every key type.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CertificateView {
     pub(crate) object: Object,
     pub(crate) names: Vec<String>,
-    /// RFC 3339; the earliest end in the chain.
+    /// The earliest expiry in the chain, in RFC 3339 format.
     pub(crate) not_after: String,
-    /// Whether one of the names is the server name.
+    /// Whether one of the names matches the SNI.
     pub(crate) names_server: bool,
 }
 
@@ -140,7 +140,7 @@ pub(crate) struct ListenerView {
     pub(crate) hostname: Option<String>,
 }
 
-/// A listener that takes the host too.
+/// Another listener that matches the host.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Rival {
     pub(crate) listener: ListenerView,
@@ -150,7 +150,7 @@ pub(crate) struct Rival {
 /// A rule of the route.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RuleView {
-    /// Its place in `spec.rules`, from 0.
+    /// Its zero-based index in `spec.rules`.
     pub(crate) index: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) name: Option<String>,
@@ -183,14 +183,14 @@ pub(crate) enum FilterView {
         object: Object,
         #[serde(skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
-        /// Of the requests, in percent.
+        /// The percentage of requests that are mirrored.
         share: f64,
     },
     ExternalAuth {
         object: Object,
         #[serde(skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
-        /// The path that is asked for, without the query; absent where gRPC asks.
+        /// The path of the check request, without the query; absent for gRPC.
         #[serde(skip_serializing_if = "Option::is_none")]
         path: Option<String>,
     },
@@ -198,7 +198,7 @@ pub(crate) enum FilterView {
     Cors(CorsView),
 }
 
-/// What browsers are told about requests of other origins.
+/// A CORS policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CorsView {
@@ -209,7 +209,7 @@ pub(crate) struct CorsView {
     pub(crate) expose_headers: Vec<String>,
     /// In seconds.
     pub(crate) max_age: u32,
-    /// Whether the request's own origin may; absent where it names none.
+    /// Whether the request's Origin is allowed; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) origin_allowed: Option<bool>,
 }
@@ -221,7 +221,7 @@ pub(crate) struct Change {
     pub(crate) after: String,
 }
 
-/// What happens to headers.
+/// Header modifications.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct HeadersView {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -232,7 +232,7 @@ pub(crate) struct HeadersView {
     pub(crate) remove: Vec<String>,
 }
 
-/// How long it may take, in Gateway API durations.
+/// Timeouts, as Gateway API durations.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TimeoutsView {
@@ -242,14 +242,15 @@ pub(crate) struct TimeoutsView {
     pub(crate) backend_request: Option<String>,
 }
 
-/// What is tried again.
+/// A retry policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct RetryView {
-    /// After the first, at most.
+    /// The most retries after the first attempt.
     pub(crate) attempts: u32,
-    /// Beside connections that cannot be made and requests that the backend refuses to process.
+    /// The statuses that are retried, in addition to connection failures and requests that the backend refused to
+    /// process.
     pub(crate) codes: Vec<u16>,
-    /// The base of the pauses, in a Gateway API duration.
+    /// The base backoff, as a Gateway API duration.
     pub(crate) backoff: String,
 }
 
@@ -261,14 +262,14 @@ pub(crate) struct BackendView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
     pub(crate) weight: u32,
-    /// Of the requests, in percent.
+    /// Its percentage of the requests.
     pub(crate) share: f64,
     pub(crate) filters: Vec<FilterView>,
-    /// The Host and path that it sees.
+    /// The Host and path that it receives.
     pub(crate) host: String,
     pub(crate) path: String,
     pub(crate) endpoints: Vec<EndpointView>,
-    /// Where its share is answered by the gateway.
+    /// Set if its share of requests gets a local reply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) status: Option<u16>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -277,37 +278,37 @@ pub(crate) struct BackendView {
     pub(crate) message: Option<String>,
 }
 
-/// An instance of a backend.
+/// An endpoint of a backend.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EndpointView {
     pub(crate) address: String,
     /// `ready` or `draining`.
     pub(crate) state: &'static str,
-    /// Whether it takes requests now.
+    /// Whether it currently receives requests.
     pub(crate) used: bool,
-    /// What those that do have in common with the proxy, where that is why this one does not.
+    /// Set if it is unused because endpoints closer to the proxy are preferred.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) nearer: Option<Nearer>,
-    /// For how many more seconds a running proxy shuts it out.
+    /// The remaining ejection time on a running proxy, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ejected_for_seconds: Option<u64>,
-    /// Whether a running proxy gives it no more than a part of its share yet.
+    /// Whether a running proxy has it in slow start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) slow_start: bool,
 }
 
-/// What makes endpoints nearer than others.
+/// The topology hint by which other endpoints are preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Nearer {
-    /// They are meant for the proxy's node.
+    /// They are hinted for the proxy's node.
     Node,
-    /// They are meant for its zone.
+    /// They are hinted for the proxy's zone.
     Zone,
 }
 
-/// Why no rule takes a request.
+/// Why a request reaches no rule.
 #[derive(Clone, Debug)]
 pub(super) struct Refused {
     status: Option<u16>,
@@ -316,17 +317,17 @@ pub(super) struct Refused {
 }
 
 impl Refused {
-    /// The gateway answers with this status.
+    /// A local reply with this status.
     pub(super) fn with(status: u16, reason: Reason, message: String) -> Refused {
         Refused { status: Some(status), reason, message }
     }
 
-    /// The connection ends without an answer.
+    /// The connection is closed without a response.
     pub(super) fn unanswered(reason: Reason, message: String) -> Refused {
         Refused { status: None, reason, message }
     }
 
-    /// Whether another host, port or path might be meant.
+    /// Whether a typo in the host, port or path could be the cause.
     pub(super) fn may_be_a_slip(&self) -> bool {
         !matches!(
             self.reason,
@@ -390,7 +391,7 @@ impl Answer {
         }
     }
 
-    /// An error that the gateway answers a gRPC call with itself is a trailers-only answer.
+    /// Converts a local error reply to a gRPC trailers-only response.
     pub(super) fn tell_in_grpc(&mut self) {
         if let Some(status) = self.status.filter(|status| *status >= 400) {
             let (status, grpc_status) = grpc_answer(status);

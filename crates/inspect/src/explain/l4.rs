@@ -1,4 +1,4 @@
-//! Which listener, route and endpoints a connection or a datagram meets that carries no request.
+//! Traces a TCP or TLS connection, or a UDP datagram, to its listener, route and endpoints.
 //!
 //! As for requests, the proxy's own tables decide.
 
@@ -26,7 +26,7 @@ pub use query::Question;
 use query::Scheme;
 pub(super) use text::text;
 
-/// What becomes of a connection or datagram, and why.
+/// Explains what happens to a connection or datagram.
 pub(super) fn explain(model: &Model, question: &Question) -> Answer {
     let mut answer = Answer::to(question);
     if let Err(refused) = follow(model, question, &mut answer) {
@@ -52,7 +52,7 @@ fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(),
         handshake(listener, server_name, answer)?;
     }
     let table = L4Table::build(listener.protocol.l4_routes(), None, |_| ());
-    // Where no server name is read, every route is for any host.
+    // TCP and UDP listeners do not read the SNI, so all their routes match.
     let asked = server_name.filter(|_| !takes_everything(listener));
     let route = table.lookup(asked).map(|entry| &entry.route);
     answer.losers = table
@@ -69,7 +69,7 @@ fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(),
     note_backends(model, route, &question.locality, answer)
 }
 
-/// The port by number and transport, and by address where the URL has one: the first, or the first that takes the name.
+/// Finds the port by number, transport and, if the URL has one, IP address. Prefers one with a matching listener.
 fn entrance<'m>(model: &'m Model, question: &Question) -> Result<(SocketAddr, &'m Port), Refused> {
     let reached = model.ports.iter().filter(|(bind, _)| {
         Some(bind.port) == question.listener_port()
@@ -86,7 +86,7 @@ fn entrance<'m>(model: &'m Model, question: &Question) -> Result<(SocketAddr, &'
     if takes(&first) { Ok(first) } else { Ok(reached.find(takes).unwrap_or(first)) }
 }
 
-/// The listener that takes a connection or datagram.
+/// The listener that handles a connection or datagram.
 fn found<'p>(port: &'p Port, question: &Question) -> Option<&'p Arc<Listener>> {
     if let Some(everything) = port.listeners.iter().find(|listener| takes_everything(listener)) {
         return Some(everything);
@@ -99,7 +99,7 @@ fn found<'p>(port: &'p Port, question: &Question) -> Option<&'p Arc<Listener>> {
     port.listeners.iter().find(|listener| listener.id == *id)
 }
 
-/// Whether a listener passes on whatever comes.
+/// Whether a listener forwards all traffic on its port.
 fn takes_everything(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
 }
@@ -142,7 +142,7 @@ fn listener<'p>(
     })
 }
 
-/// What a listener does with TLS.
+/// Records the listener's TLS mode and certificate.
 fn handshake(listener: &Listener, server_name: Option<&str>, answer: &mut Answer) -> Result<(), Refused> {
     answer.tls_mode = Some(match &listener.protocol {
         ListenerProtocol::TlsTerminate(..) => TlsMode::Terminate,
@@ -168,7 +168,7 @@ fn no_route(listener: &Listener) -> Refused {
     Refused::unanswered(Reason::NoRule, message)
 }
 
-/// Why a route did not take a connection.
+/// Why a route lost.
 fn why_not(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>) -> String {
     let best = |route: &L4Route| {
         let taking = route
@@ -184,7 +184,7 @@ fn why_not(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>)
     }
 }
 
-/// Notes where a route leads.
+/// Records the backends of a route.
 fn note_backends(model: &Model, route: &L4Route, at: &Locality, answer: &mut Answer) -> Result<(), Refused> {
     let total: u64 = route.backends.iter().map(|backend| u64::from(backend.weight)).sum();
     answer.backends = route.backends.iter().map(|backend| view(model, backend, total, at)).collect();

@@ -1,4 +1,4 @@
-//! Which port and listener a request meets.
+//! Selects the port and listener for a request.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -18,8 +18,8 @@ pub(super) struct Entrance {
 }
 
 impl Entrance {
-    /// The port by number, and by address where the URL has one. Of several addresses with different listeners it
-    /// is the first that takes the host, or the first.
+    /// Finds the port by number and, if the URL has one, IP address. Of several addresses it prefers the first with
+    /// a listener for the host.
     pub(super) fn find(model: &Model, question: &Question) -> Result<Entrance, Refused> {
         let reached = |bind: &BindAddress| {
             Some(bind.port) == question.listener_port()
@@ -42,7 +42,7 @@ impl Entrance {
         if takes(&first) { Ok(first) } else { Ok(entrances.find(takes).unwrap_or(first)) }
     }
 
-    /// The TLS handshake, if there is one: the listener that it is for.
+    /// Simulates the TLS handshake, if there is one, and returns the listener that the SNI selects.
     pub(super) fn connect(
         &self,
         question: &Question,
@@ -81,7 +81,7 @@ impl Entrance {
         Ok(Some(listener))
     }
 
-    /// The listener that takes the request.
+    /// The listener that handles the request.
     pub(super) fn listener(
         &self,
         question: &Question,
@@ -115,12 +115,13 @@ impl Entrance {
     }
 }
 
-/// Whether a socket bound to one address takes connections to another.
+/// Whether a socket bound to `bound` accepts connections to `target`.
 pub(super) fn binds(bound: IpAddr, asked: IpAddr) -> bool {
     bound == asked || (bound.is_unspecified() && (bound.is_ipv6() || asked.is_ipv4()))
 }
 
-/// One that names the host, or the first. (A client that cannot verify its kind of key gets another.)
+/// The certificate that matches the SNI, or else the first. A client that does not support its key type would get
+/// another.
 pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Option<CertificateView> {
     let server = listener.protocol.tls()?;
     let names_server = |certificate: &Certificate| {

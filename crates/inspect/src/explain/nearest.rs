@@ -1,4 +1,4 @@
-//! What nearly took a request that nothing takes.
+//! Near misses for a request that nothing matches.
 
 use std::collections::BTreeSet;
 
@@ -8,15 +8,15 @@ use super::candidates::Candidate;
 use super::explanation::{Answer, ListenerView};
 use super::query::Question;
 
-/// How many are told.
+/// The most near misses that are listed.
 const TOLD: usize = 5;
-/// How many letters may differ for a name to be taken for a slip of the pen.
+/// The largest edit distance that counts as a typo.
 const SLIP: usize = 2;
 
-/// A miss, and how far it was; the nearest is the least.
+/// A distance and a description. Sorts closest first.
 type Miss = (usize, String);
 
-/// What nearly took the request, the nearest first.
+/// The near misses, closest first.
 pub(super) fn misses(model: &Model, question: &Question, answer: &Answer) -> Vec<String> {
     let mut misses: BTreeSet<Miss> =
         answer.candidates.iter().filter_map(|one| by_rule(one, answer)).collect();
@@ -26,7 +26,7 @@ pub(super) fn misses(model: &Model, question: &Question, answer: &Answer) -> Vec
     misses.into_iter().take(TOLD).map(|(_, told)| told).collect()
 }
 
-/// A rule of the host that nearly took it.
+/// A rule for the host that almost matches.
 fn by_rule(candidate: &Candidate, answer: &Answer) -> Option<Miss> {
     let (route, rule) = (&candidate.route, candidate.rule.index);
     let rule = format!("{} {}/{} rule {rule}", route.kind, route.namespace, route.name);
@@ -51,7 +51,7 @@ fn starts_with_ignoring_case(text: &str, prefix: &str) -> bool {
     head.is_some_and(|head| head != prefix && head.eq_ignore_ascii_case(prefix))
 }
 
-/// Listeners and routes whose hostname nearly takes the host, and listeners of other ports that do take it.
+/// Listeners and routes whose hostname almost matches, and listeners on other ports that do match.
 fn by_host(model: &Model, question: &Question, host: &str) -> Vec<Miss> {
     let mut misses = Vec::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
@@ -75,12 +75,12 @@ fn by_host(model: &Model, question: &Question, host: &str) -> Vec<Miss> {
     misses
 }
 
-/// How many letters of a host differ from what a pattern wants, if it may be a slip of the pen.
+/// The edit distance between a host and a pattern, if it is small enough for a typo.
 fn distance(pattern: &HostPattern, host: &str) -> Option<usize> {
     let distance = match pattern {
         HostPattern::Any => return None,
         HostPattern::Exact(name) => strsim::damerau_levenshtein(name.as_str(), host),
-        HostPattern::Suffix(name) if name.as_str() == host => 1, // `*.e.com` does not take `e.com`
+        HostPattern::Suffix(name) if name.as_str() == host => 1, // `*.e.com` does not match `e.com`
         HostPattern::Suffix(name) => {
             let labels = name.as_str().split('.').count();
             let tail: Vec<&str> = host.rsplit('.').take(labels).collect();

@@ -1,4 +1,4 @@
-//! What is asked: a request as a client would send it.
+//! The HTTP request to explain.
 
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -14,50 +14,50 @@ use super::explanation::Refused;
 pub struct Question {
     pub(crate) method: String,
     pub(crate) scheme: Scheme,
-    /// The host that the client connects to, and over TLS names in its handshake; in canonical form.
+    /// The host that the client connects to, and its SNI; in canonical form.
     pub(crate) server: String,
-    /// The one that the client connects to.
+    /// The port that the client connects to.
     pub(crate) port: u16,
-    /// What the engine adds to every listener's port.
+    /// The offset that the engine adds to every listener port.
     pub(crate) port_offset: u16,
-    /// Where the proxy stands that is asked.
+    /// The proxy's node and zone.
     pub(crate) locality: Locality,
     /// As written, without the query.
     pub(crate) path: String,
     pub(crate) query: Option<String>,
-    /// `host` included.
+    /// Including `host`.
     pub(crate) headers: Vec<(HeaderName, HeaderValue)>,
-    /// What the filters of a listener make of headers with these names.
+    /// The headers that the listener's filters are assumed to set.
     granted: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// Why what was asked is no request.
+/// Why the input is not a valid request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuestionError {
-    /// The method is no token.
+    /// The method is not a token.
     #[error("{0:?} is not a method")]
     Method(String),
-    /// The URL's scheme is none that can be explained.
+    /// The URL's scheme is not supported.
     #[error("the scheme {0:?} is none of http, https, tls, tcp and udp")]
     Scheme(String),
-    /// The URL names no host, or what it names is none.
+    /// The URL's host is missing or invalid.
     #[error("the URL's host: {0}")]
     Host(String),
-    /// A header without colon, or with a byte that no header has.
+    /// A header has no colon, or an invalid byte.
     #[error("{0:?} is not a header: write NAME: VALUE")]
     Header(String),
 }
 
 impl QuestionError {
-    /// Whether the words that are no option are at fault.
+    /// Whether the error is in the method or URL, not in a header.
     pub const fn is_of_url(&self) -> bool {
         !matches!(self, Self::Header(_))
     }
 }
 
 impl Question {
-    /// The request for a URL (`http://` if it has no scheme) with headers as curl takes them (`Name: value`). A
-    /// Host header replaces the URL's host in the request, and not in the TLS handshake.
+    /// Parses a URL (`http://` by default) and headers in curl's form, `Name: value`. A Host header replaces the
+    /// URL's host in the request, but not the SNI.
     pub fn new(method: &str, url: &str, headers: &[String]) -> Result<Question, QuestionError> {
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         let scheme = match scheme.to_ascii_lowercase().as_str() {
@@ -68,7 +68,7 @@ impl Question {
         if HeaderName::new(method).is_none() {
             return Err(QuestionError::Method(method.to_owned())); // both are tokens
         }
-        let rest = rest.split('#').next().unwrap_or_default(); // a client keeps the fragment to itself
+        let rest = rest.split('#').next().unwrap_or_default(); // clients do not send the fragment
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
         let (authority, target) = rest.split_at(end);
         if authority.contains('@') {
@@ -98,25 +98,25 @@ impl Question {
         })
     }
 
-    /// The same request to an engine that adds this to every listener's port.
+    /// Sets the offset that the engine adds to every listener port.
     #[must_use]
     pub fn behind_offset(self, port_offset: u16) -> Question {
         Question { port_offset, ..self }
     }
 
-    /// The same request to a proxy that stands there.
+    /// Sets the proxy's node and zone.
     #[must_use]
     pub fn at(self, locality: Locality) -> Question {
         Question { locality, ..self }
     }
 
-    /// The same request, of which the filters of a listener, if it meets any, leave these headers as they are here.
+    /// Sets the headers that the listener's filters, if there are any, are assumed to set.
     pub fn granted(self, headers: &[String]) -> Result<Question, QuestionError> {
         Ok(Question { granted: parse_headers(headers)?, ..self })
     }
 
-    /// What the filters of a listener leave of the request: of headers that are a service's to say, what it says. The
-    /// host stays.
+    /// The request after the listener's filters: headers that an authorization service controls are removed, and
+    /// the granted ones added. The host is kept.
     #[must_use]
     pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> Question {
         let said = filters.iter().flat_map(|filter| match &filter.protocol {
@@ -130,7 +130,7 @@ impl Question {
         Question { headers: kept.chain(granted).cloned().collect(), ..self.clone() }
     }
 
-    /// The port that a listener has which the client reaches, if some may.
+    /// The listener port that the client reaches, after removing the offset.
     pub(super) fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
@@ -140,8 +140,8 @@ impl Question {
         self.query.as_deref().unwrap_or_default()
     }
 
-    /// The path in canonical form. A target has printable ASCII alone (RFC 9112 §3.2): clients percent-encode the
-    /// rest, or are refused.
+    /// The canonical path. A request target must be printable ASCII (RFC 9112 §3.2); anything else must be
+    /// percent-encoded.
     pub(super) fn canonical_path(&self) -> Result<Cow<'_, str>, Refused> {
         let bad = |message: String| Refused::with(400, Reason::BadRequest, message);
         let mut target = self.path.chars().chain(self.query().chars());
@@ -151,7 +151,7 @@ impl Question {
         }
     }
 
-    /// The host that the request names, in canonical form.
+    /// The request's host, in canonical form.
     pub(super) fn host(&self) -> Result<Cow<'_, str>, Refused> {
         let bad = |message: String| Refused::with(400, Reason::BadRequest, message);
         let mut hosts = self.headers.iter().filter(|(name, _)| name.as_str() == "host");
@@ -163,18 +163,18 @@ impl Question {
         Ok(Authority::parse(host).map_err(|error| bad(error.to_string()))?.host)
     }
 
-    /// Host as the client sends it, port and upper case included.
+    /// The Host header as sent, with port and case.
     pub(super) fn authority(&self) -> &str {
         let host = self.headers.iter().find(|(name, _)| name.as_str() == "host");
         host.and_then(|(_, host)| std::str::from_utf8(host.as_bytes()).ok()).unwrap_or(&self.server)
     }
 
-    /// The name that a TLS handshake carries: addresses are none (RFC 6066 §3).
+    /// The SNI. An IP address is never sent as one (RFC 6066 §3).
     pub(super) fn server_name(&self) -> Option<&str> {
         self.server_address().is_none().then_some(self.server.as_str())
     }
 
-    /// The address that the URL names instead of a host.
+    /// The URL's host, if it is an IP address.
     pub(super) fn server_address(&self) -> Option<IpAddr> {
         let bare = self.server.trim_start_matches('[').trim_end_matches(']');
         let v4 = bare.parse::<Ipv4Addr>().ok().map(IpAddr::V4);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_is_taken_apart() {
+    fn a_url_is_parsed() {
         let question = ask("https://A.example:8443/x/y?q=1#f");
         assert_eq!(
             (question.scheme, question.server.as_str(), question.port),
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!(ask("https://a.example").port, 443);
     }
 
-    /// As the proxy reads a request line: what clients have to encode is refused, what many do not encode is taken.
+    /// Like the proxy, it rejects what clients must encode and accepts what many leave unencoded.
     #[test]
     fn a_target_is_printable_ascii() {
         assert_eq!(ask("a.example/\"x\"?|").canonical_path().unwrap(), "/\"x\"");
@@ -235,7 +235,7 @@ mod tests {
         }
     }
 
-    /// As curl does it: the Host header is for the request, the URL's host for the handshake.
+    /// As with curl, the Host header applies to the request and the URL's host to the handshake.
     #[test]
     fn a_host_header_replaces_the_host_and_not_the_server_name() {
         let question = Question::new("GET", "https://a.example/", &["Host: b.example:1".to_owned()]).unwrap();
@@ -244,13 +244,13 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_no_server_names() {
+    fn an_ip_address_is_not_an_sni() {
         assert_eq!(ask("https://127.0.0.1/").server_name(), None);
         assert_eq!(ask("https://[::1]:8443/").server_address(), Some(IpAddr::V6(Ipv6Addr::LOCALHOST)));
     }
 
     #[test]
-    fn what_is_no_request_is_refused() {
+    fn invalid_requests_are_rejected() {
         let refused =
             |method, url, header: &str| Question::new(method, url, &[header.to_owned()]).unwrap_err();
         assert_eq!(refused("G T", "a/", "x: y"), QuestionError::Method("G T".into()));

@@ -1,4 +1,4 @@
-//! Answers about hand-built models.
+//! Tests of request explanations, on models built in code.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -110,7 +110,7 @@ fn clear(routes: Vec<Arc<Route>>) -> Model {
 }
 
 #[test]
-fn a_forwarded_request_meets_listener_route_filters_and_endpoints() {
+fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
     let rewrite = RewriteUrl {
         hostname: Hostname::new("inner.test"),
         path: Some(PathRewrite::Prefix(ReplacementPath::new("/").unwrap())),
@@ -197,7 +197,7 @@ fn a_host_that_a_filter_sets_is_the_one_forwarded() {
 }
 
 #[test]
-fn a_preflight_request_is_answered_by_the_rule_that_it_announces() {
+fn a_preflight_is_matched_by_the_method_it_announces() {
     let mut put = prefix("/");
     put.method = Some("PUT".into());
     let mut announced = rule(put, to(&[("a", 1)]));
@@ -248,15 +248,15 @@ fn an_offset_moves_ports() {
     assert_eq!(answer.location.as_deref(), Some("https://a.test:8443/x"));
     assert_eq!(answer.listener.unwrap().port, 80);
     let beyond = Question::new("GET", "http://a.test:65180/", &[]).unwrap().behind_offset(65_100);
-    let answer = explain(&model, &beyond); // 443 cannot be moved as far
+    let answer = explain(&model, &beyond); // 443 plus the offset is out of range
     assert_eq!((answer.status, answer.reason), (Some(500), Some("rule_invalid")));
     let below = Question::new("GET", "http://a.test/", &[]).unwrap().behind_offset(8000);
     assert_eq!(explain(&model, &below).reason, Some("no_listener"));
 }
 
-/// KEP-2433, KEP-3015: where every ready endpoint says for which zone it is, those for the proxy's zone are used.
+/// KEP-2433, KEP-3015: if every ready endpoint has a zone hint, those for the proxy's zone are used.
 #[test]
-fn endpoints_that_are_meant_for_another_zone_are_told() {
+fn endpoints_hinted_for_another_zone_are_marked_unused() {
     let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
     let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
     let [first, second] = &mut Arc::make_mut(&mut endpoints).endpoints[..] else { panic!("not two") };
@@ -276,9 +276,9 @@ fn endpoints_that_are_meant_for_another_zone_are_told() {
     assert_eq!(used(Some("two")), json!([farther, told(two, true)]));
 }
 
-/// A running proxy knows what files cannot tell.
+/// Only a running proxy knows about ejection and slow start.
 #[test]
-fn a_running_proxy_says_which_endpoints_it_shuts_out() {
+fn live_state_shows_ejected_endpoints() {
     let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
     let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
     Arc::make_mut(&mut endpoints).endpoints[1].state = EndpointState::Ready;
@@ -303,8 +303,8 @@ fn a_running_proxy_says_which_endpoints_it_shuts_out() {
     }
 }
 
-/// The gateway answers itself where the configuration demands it, and where no endpoint is there; only the first is
-/// an outcome of its own, for endpoints come and go.
+/// The gateway replies locally if the configuration requires it or there is no endpoint. Only the former is the
+/// outcome `respond`, because missing endpoints are transient.
 #[test]
 fn a_rule_that_fails_responds() {
     let failure =
@@ -339,7 +339,7 @@ fn a_rule_that_fails_responds() {
     assert_eq!(short("/drained"), json!(["forward", null, null]));
 }
 
-/// A shop on port 80, whose API asks for a header, and a listener for every host on port 8080.
+/// A shop on port 80 whose API requires a header, and a listener for all hosts on port 8080.
 fn shop() -> Model {
     let mut with_header = prefix("/api");
     let name = HeaderName::new("x-version").unwrap();
@@ -367,7 +367,7 @@ fn refusal(model: &Model, url: &str, headers: &[&str]) -> Value {
 }
 
 #[test]
-fn what_nothing_takes_is_rejected_with_the_nearest() {
+fn an_unmatched_request_is_rejected_with_near_misses() {
     let model = shop();
     assert_eq!(
         refusal(&model, "http://www.shop.test/api", &["X-Version: 1"]),
@@ -401,7 +401,7 @@ fn what_nothing_takes_is_rejected_with_the_nearest() {
     );
 }
 
-/// Requests that break HTTP, and connections that come to nothing, are rejected too.
+/// Malformed requests and failed connections are rejected too.
 #[test]
 fn each_rejection_has_its_status() {
     let model = shop();
@@ -413,7 +413,7 @@ fn each_rejection_has_its_status() {
     assert_eq!(refusal(&model, "http://www.shop.test:81/", &[])[1], json!(null));
     assert_eq!(refusal(&model, "http://www.shop.test/%zz", &[])[1], json!(400));
     assert_eq!(refusal(&model, "http://www.shop.test/", &["host: a", "host: b"])[1], json!(400));
-    assert_eq!(refusal(&model, "http://www.shop.test/%zz", &[])[3], json!([])); // no other place would take it
+    assert_eq!(refusal(&model, "http://www.shop.test/%zz", &[])[3], json!([])); // no near misses for a malformed request
     assert_eq!(
         refusal(&model, "https://www.shop.test:80/", &[]),
         json!([
@@ -467,7 +467,7 @@ fn a_server_name_chooses_listener_and_certificate() {
 }
 
 #[test]
-fn a_shadowed_rule_is_told() {
+fn a_shadowed_rule_is_marked() {
     let rules = vec![rule(prefix("/"), to(&[("a", 1)])), rule(prefix("/"), to(&[("empty", 1)]))];
     let answer = ask(&clear(vec![route("r", &[], rules)]), "http://a/", &[]);
     assert_eq!(
@@ -476,9 +476,9 @@ fn a_shadowed_rule_is_told() {
     );
 }
 
-/// Each rule stands once among the candidates, by the match that came nearest.
+/// Each rule appears once among the candidates.
 #[test]
-fn of_a_rules_matches_the_nearest_is_told() {
+fn a_candidate_shows_its_closest_match() {
     let mut two = rule(prefix("/far"), to(&[("a", 1)]));
     two.matches.push(Match { method: Some("POST".into()), ..prefix("/x") });
     let answer = ask(&clear(vec![route("r", &[], vec![two])]), "http://a/x", &[]);
@@ -489,7 +489,7 @@ fn of_a_rules_matches_the_nearest_is_told() {
 }
 
 #[test]
-fn a_person_reads_lines() {
+fn the_text_form_has_one_labelled_row_per_step() {
     let mut forwarding = rule(prefix("/v1"), to(&[("a", 2), ("empty", 1)]));
     let value = |text: &str| HeaderValue::new(text.as_bytes()).unwrap();
     forwarding.filters = vec![Filter::RequestHeaders(HeaderModifier {
@@ -523,9 +523,9 @@ not taken  = HTTPRoute default/r, rule 0: matches too, but its path is shorter
     );
 }
 
-/// Filters of a listener are told, and rules are matched on what they leave; the host stays.
+/// Listener filters are listed, and rules are matched on their result. The host is kept.
 #[test]
-fn rules_see_what_the_filters_of_the_listener_leave() {
+fn rules_match_the_request_after_listener_filters() {
     let header =
         HeaderMatch { name: HeaderName::new("x-tenant").unwrap(), value: ValueMatch::Exact("gold".into()) };
     let gold = rule(Match { headers: vec![header], ..prefix("/") }, to(&[("a", 1)]));

@@ -1,4 +1,4 @@
-//! An answer as a person reads it.
+//! The text form of a request explanation.
 
 use std::fmt::{Display, Write};
 
@@ -14,7 +14,7 @@ use crate::render::{Paint, Painted};
 /// Width of the column of labels.
 const LABEL: usize = 10;
 
-/// An answer in lines of text.
+/// Renders an explanation as lines of text.
 pub(super) fn text(answer: &Answer, paint: Paint) -> String {
     let mut page = Page::new(paint);
     page.title(&request(answer));
@@ -70,7 +70,7 @@ impl Page {
         let _ = writeln!(self.text, "{:<LABEL$} {text}", self.paint.faint(label));
     }
 
-    /// The listener, the Gateway that it serves if that is not its owner, and the listeners that lost to it.
+    /// Writes the listener, its Gateway if that is not its owner, and the listeners that lost.
     pub(super) fn listener(
         &mut self,
         listener: Option<&ListenerView>,
@@ -87,7 +87,7 @@ impl Page {
         }
     }
 
-    /// The label stands before the first item only.
+    /// Writes items, with the label on the first row only.
     pub(super) fn list(&mut self, label: &str, items: impl Iterator<Item = String>) {
         for (index, item) in items.enumerate() {
             self.row(if index == 0 { label } else { "" }, &item);
@@ -242,7 +242,7 @@ fn backend(backend: &BackendView) -> Vec<String> {
     lines
 }
 
-/// Why an endpoint takes no requests, or not as many as others.
+/// Why an endpoint gets no requests, or fewer than others.
 pub(super) fn use_of(endpoint: &EndpointView) -> String {
     let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
         (Some(seconds), _) => return format!(", shut out for {seconds}s because it failed again and again"),

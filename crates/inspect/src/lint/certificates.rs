@@ -1,4 +1,4 @@
-//! Certificates that clients refuse, or soon will.
+//! Certificates that clients reject, or soon will.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,12 @@ use portcullis_model::{Certificate, HostPattern, Listener, Model};
 
 use super::rules::{CERTIFICATE_ENDS_SOON, CERTIFICATE_EXPIRED, CERTIFICATE_OTHER_HOST};
 
-/// Seconds before its end when a certificate should have been renewed: 14 days, which leaves ACME clients (they renew
-/// 30 days before) time to have failed.
+/// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
+/// failed.
 const SOON: i64 = 14 * 24 * 60 * 60;
 
 pub(super) fn lint(model: &Model, now: i64) -> Vec<Diagnostic> {
-    // What listens on several addresses is there once for each.
+    // A listener appears once for each of its addresses.
     let (mut seen, mut shown) = (BTreeSet::new(), BTreeSet::new());
     let mut found = Vec::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
@@ -42,7 +42,7 @@ fn of_end(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     Some(about(certificate, Diagnostic::new(rule, chain(), format!("{verb} at {when}"))))
 }
 
-/// A listener of one exact name shows its certificate to that name only.
+/// A listener with an exact hostname presents its certificate for that name only.
 fn of_names(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
     let fits = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
@@ -53,7 +53,7 @@ fn of_names(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic
     })
 }
 
-/// Where a Secret has its certificate.
+/// The field of a Secret that holds the certificate.
 fn chain() -> FieldPath {
     FieldPath::of("data").key("tls.crt")
 }

@@ -1,4 +1,4 @@
-//! The rules of lint.
+//! The lint rules.
 
 use portcullis_api::{Rule, Severity};
 
@@ -10,7 +10,7 @@ macro_rules! rules {
                 Rule { code: $code, severity: Severity::$severity, summary: $summary, hint: $hint };
         )+
 
-        /// Every rule of lint, by code.
+        /// All lint rules, ordered by code.
         pub(crate) static RULES: &[&Rule] = &[$(&$name),+];
     };
 }

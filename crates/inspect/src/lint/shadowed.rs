@@ -9,7 +9,7 @@ use portcullis_routing::shadowed;
 
 use super::rules::SHADOWED;
 
-/// A match counts where it is shadowed under every listener that takes its route.
+/// A match is reported only if it is shadowed on every listener that its route is attached to.
 pub(super) fn lint(model: &Model) -> Vec<Diagnostic> {
     let mut listeners: Vec<_> = model.ports.values().flat_map(|port| &port.listeners).collect();
     listeners.sort_by_key(|listener| (listener.id.clone(), listener.port));

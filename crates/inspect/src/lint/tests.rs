@@ -32,7 +32,7 @@ const HTTPS: &str =
 /// 1 March 2030.
 const NOW: i64 = 1_898_553_600;
 
-/// What lint finds in a text: code, object, and path.
+/// The code, object and path of each lint diagnostic for a manifest.
 fn found(text: &str) -> Vec<(&'static str, String, String)> {
     let (offline, _) = Offline::of(text);
     assert_eq!(offline.refusals, []);
@@ -40,12 +40,12 @@ fn found(text: &str) -> Vec<(&'static str, String, String)> {
     found.iter().map(|d| (d.rule.code, d.object.as_ref().unwrap().to_string(), d.path.to_string())).collect()
 }
 
-/// These listeners, a route that all of them take, and where it leads.
+/// A Gateway with these listeners, a route attached to all of them, and its backend.
 fn gateway(listeners: &str) -> String {
     sample::gateway(listeners) + ROUTE
 }
 
-/// A Secret with a certificate for a name that ends on a day of March 2030.
+/// A Secret with a certificate for `name` that expires on this day of March 2030.
 fn secret(name: &str, day: u8) -> String {
     let certificate = CertificateBuilder::new(&[name]).not_before(2029, 1, 1).not_after(2030, 3, day);
     format!("---\n{}", certificate.self_signed().secret("cert"))
@@ -56,12 +56,12 @@ fn one(code: &'static str, object: &str, path: &str) -> Vec<(&'static str, Strin
 }
 
 #[test]
-fn what_is_used_and_reachable_is_not_found() {
+fn a_clean_configuration_has_no_findings() {
     assert_eq!(found(&gateway(HTTP)), []);
     assert_eq!(found(&format!("{}{}", gateway(HTTPS), secret("a.test", 30))), []);
 }
 
-/// The entries make a certificate of a Secret, whatever its type.
+/// The keys make a Secret a certificate, whatever its type.
 #[test]
 fn an_opaque_secret_with_both_entries_is_a_certificate() {
     let opaque = secret("a.test", 10).replace("kubernetes.io/tls", "Opaque");
@@ -70,7 +70,7 @@ fn an_opaque_secret_with_both_entries_is_a_certificate() {
 }
 
 #[test]
-fn certificates_that_clients_refuse_or_soon_will() {
+fn expired_expiring_and_mismatched_certificates_are_reported() {
     let with = |name, day| found(&format!("{}{}", gateway(HTTPS), secret(name, day)));
     assert_eq!(with("a.test", 1), one("PC0710", "Secret/default/cert", "data[tls.crt]"));
     assert_eq!(with("a.test", 10), one("PC0711", "Secret/default/cert", "data[tls.crt]"));
@@ -85,7 +85,7 @@ fn certificates_that_clients_refuse_or_soon_will() {
 }
 
 #[test]
-fn a_match_behind_an_equal_one() {
+fn a_duplicate_match_is_shadowed() {
     let twice = gateway(HTTP).replace(
         "  - backendRefs: [{name: a, port: 80}]\n",
         "  - backendRefs: [{name: a, port: 80}]\n  - backendRefs: [{name: a, port: 80}]\n",
@@ -94,7 +94,7 @@ fn a_match_behind_an_equal_one() {
 }
 
 #[test]
-fn what_is_there_for_nothing() {
+fn unused_services_and_certificates_are_reported() {
     let service = "---\napiVersion: v1\nkind: Service\nmetadata: {name: b}\nspec: {ports: [{port: 80}]}\n";
     let unused = format!("{}{service}", gateway(HTTP));
     assert_eq!(found(&unused), one("PC0720", "Service/default/b", ""));

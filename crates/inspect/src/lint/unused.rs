@@ -1,4 +1,4 @@
-//! What is there and has no effect.
+//! Objects that have no effect.
 
 use portcullis_api::listener::ListenerStatus;
 use portcullis_api::secret::Secret;
@@ -9,9 +9,9 @@ use portcullis_store::{Bucket, Store};
 
 use super::rules::{NO_ENDPOINTS, UNUSED_BACKEND, UNUSED_CERTIFICATE, UNUSED_LISTENER};
 
-/// Kinds that lead to backends.
+/// The kinds that refer to backends.
 const ROUTES: [Kind; 5] = [Kind::HttpRoute, Kind::GrpcRoute, Kind::TlsRoute, Kind::TcpRoute, Kind::UdpRoute];
-/// Kinds that name certificates.
+/// The kinds that refer to certificates.
 const TLS_USERS: [Kind; 4] = [Kind::Gateway, Kind::ListenerSet, Kind::Backend, Kind::EnvoyProxy];
 
 pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {

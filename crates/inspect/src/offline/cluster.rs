@@ -1,4 +1,4 @@
-//! What a cluster holds at this moment.
+//! A one-time snapshot of a cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::{Offline, names_envoy};
 
-/// How long the whole of a cluster may take to be read.
+/// How long the initial sync may take.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Reads a cluster once.
@@ -28,9 +28,10 @@ pub(super) fn read(access: &ConnectOptions) -> Result<Offline, Failure> {
     Ok(Offline { store, sources: Sources::default(), refusals: Vec::new(), resolver })
 }
 
-/// What serves a cluster, as far as its objects tell. Gateways of fleets too are looked at by the addresses that they have.
+/// The engine that serves a cluster, as far as its objects show. Gateways of fleets are also looked up by their
+/// addresses.
 fn engine(store: &Store) -> Engine {
-    // What the controller is told with --allow-backend is not known here.
+    // The controller's --allow-backend is not known here.
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
     if !names_envoy(store) {
         return Engine::native_in_cluster(scope);
@@ -39,7 +40,7 @@ fn engine(store: &Store) -> Engine {
     Engine { source, placement: Placement::Machine, ..bootstrap::judging(Engine::envoy_fleets(scope)) }
 }
 
-/// The first batch that is whole, or what kept it from coming.
+/// Waits for the initial sync. On a timeout, the error lists the read problems.
 async fn whole(access: &ConnectOptions) -> Result<Batch, Failure> {
     let mut feed = Feed::start(connect(access).await?);
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
@@ -67,7 +68,7 @@ async fn whole(access: &ConnectOptions) -> Result<Batch, Failure> {
         .hint("`kubectl get gateways -A` with the same kubeconfig and context tells whether you may"))
 }
 
-/// The addresses that a Gateway has by its status: who allots them is the controller.
+/// The addresses in a Gateway's status, which the controller allocated.
 fn allotted(seen: &Observation) -> Option<Change> {
     let addresses = shown(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
     (!addresses.is_empty()).then(|| Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn classes_of_envoy_are_ours_too() {
+    fn envoy_classes_are_resolved_too() {
         let (offline, _) = Offline::of(&format!(
             "apiVersion: gateway.networking.k8s.io/v1\nkind: GatewayClass\nmetadata: {{name: e}}\n\
              spec: {{controllerName: {ENVOY_CONTROLLER}}}\n"

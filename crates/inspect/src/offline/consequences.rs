@@ -1,7 +1,7 @@
-//! One cause, one finding: what follows from another finding is left out.
+//! One diagnostic per cause: those that follow from another one are omitted.
 //!
-//! Conditions tell each object's owner what became of it, consequences included. Whoever corrects files wants the
-//! places to correct.
+//! Conditions tell each object's owner its state, including knock-on effects. Someone fixing files only wants the
+//! places to fix.
 
 use std::collections::BTreeSet;
 
@@ -11,29 +11,29 @@ use portcullis_store::Store;
 
 use super::parents::named_listeners;
 
-/// Findings that sum up those of the same object's listeners.
+/// Diagnostics that summarize those of the same object's listeners.
 const OF_LISTENERS: [&str; 4] = ["PC0312", "PC0313", "PC0314", "PC0343"];
-/// Findings about an object whose parent has an error of its own.
+/// Diagnostics on an object whose parent has its own error.
 const OF_PARENT: [&str; 2] = ["PC0341", "PC0342"];
-/// No listener takes the route's kind: so it is where the listener's protocol is not known.
+/// No listener allows the route's kind, which also happens if the listener's protocol is unknown.
 const ROUTE_NOT_ALLOWED: &str = "PC0402";
-/// The listener's protocol is not served.
+/// The listener's protocol is not supported.
 const LISTENER_PROTOCOL: &str = "PC0320";
 
-/// The findings without those that others explain.
+/// Removes the diagnostics that are caused by others.
 pub(crate) fn without_consequences(found: Vec<Diagnostic>, store: &Store) -> Vec<Diagnostic> {
     let causes = Causes::of(&found, store);
     found.into_iter().filter(|finding| !causes.explain(finding)).collect()
 }
 
-/// What other findings follow from.
+/// The errors that can cause other diagnostics.
 struct Causes<'a> {
     store: &'a Store,
-    /// Objects of which a listener has an error.
+    /// Objects with an error on a listener.
     listeners: BTreeSet<ObjectKey>,
     /// Objects with an error.
     objects: BTreeSet<ObjectKey>,
-    /// Listeners whose protocol is not served, by their place.
+    /// Listeners with an unsupported protocol, by owner and index.
     unserved: BTreeSet<(ObjectKey, usize)>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Causes<'a> {
         Some(ObjectKey::new(Kind::Gateway, namespace, parent.name.as_str()))
     }
 
-    /// Whether none of the listeners that a route's parentRef names is served.
+    /// Whether all listeners that a route's parentRef selects have an unsupported protocol.
     fn is_unserved(&self, finding: &Diagnostic) -> bool {
         named_listeners(self.store, finding).is_some_and(|(parent, named)| {
             !named.is_empty()
@@ -81,7 +81,7 @@ impl<'a> Causes<'a> {
     }
 }
 
-/// The place of the listener that a path leads into.
+/// The index of the listener that a field path is in.
 fn listener(path: &FieldPath) -> Option<usize> {
     match path.steps() {
         [Step::Field(spec), Step::Field(listeners), Step::Index(index), ..]
@@ -119,7 +119,7 @@ metadata: {name: r}
 spec: {parentRefs: [{name: web}]}
 ";
 
-    /// Errors where the Gateway's listener has this protocol.
+    /// The errors if the Gateway's listener has this protocol.
     fn errors_with(protocol: &str) -> Vec<String> {
         errors(&format!(
             "{}{OBJECTS}",
@@ -139,7 +139,7 @@ spec: {parentRefs: [{name: web}]}
         }
     }
 
-    /// The route is refused for a reason of its own: another listener would take it, were it of another namespace.
+    /// The route has its own error: it would be accepted if it were in another namespace.
     #[test]
     fn a_finding_with_another_cause_stays() {
         let text = (sample::gateway("{name: a, protocol: HTTP, port: 80}") + OBJECTS)

@@ -1,7 +1,8 @@
 //! `check --for cluster`: manifests as a cluster would see them.
 //!
-//! Each Gateway gets its own proxies and the addresses that it asks for ([`addresses`]). What the manifests refer to and do
-//! not contain is replaced by a placeholder ([`external`]), so that everything else is validated as if it were there.
+//! Each Gateway gets its own proxies and the addresses that it requests ([`addresses`]). Objects that are
+//! referenced but missing are replaced by placeholders ([`external`]), so that everything else is validated as if
+//! they existed.
 
 mod addresses;
 mod external;
@@ -32,17 +33,17 @@ const ROUTE_NOT_SERVED: &str = "PC0405";
 const POLICY_TARGET_MISSING: &str = "PC0451";
 const KEY_EXCLUDED: &str = "PC0608";
 
-/// Manifests that are meant for a cluster, resolved.
+/// Manifests resolved for a cluster.
 pub(crate) struct ForCluster {
     /// The objects, placeholders included.
     pub(crate) offline: Offline,
     external: External,
-    /// One for each object that is referred to and absent.
+    /// One diagnostic for each object that is referenced but missing.
     absent: Vec<Diagnostic>,
 }
 
 impl ForCluster {
-    /// Reads files and folders, for Envoy if `envoy` is set or a class asks for it.
+    /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
     pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
         let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
         let mut store = Store::new();
@@ -60,7 +61,7 @@ impl ForCluster {
         Ok(Self { offline, external, absent })
     }
 
-    /// The findings that hold in a cluster, and those about absent objects.
+    /// Keeps the diagnostics that apply in a cluster, and adds those about missing objects.
     pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let kept = found.into_iter().filter(|finding| !self.is_void(finding));
         let mut kept: Vec<Diagnostic> =
@@ -75,7 +76,7 @@ impl ForCluster {
         kept
     }
 
-    /// Whether a finding is about a placeholder or otherwise does not hold in a cluster.
+    /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.
     fn is_void(&self, finding: &Diagnostic) -> bool {
         let code = finding.rule.code;
         let is_of_files = code.starts_with("PC01") || code.starts_with("PC02");
@@ -127,7 +128,7 @@ impl ForCluster {
         }
     }
 
-    /// Whether a route's finding follows from a ListenerSet of which it is not known whether its Gateway takes it.
+    /// Whether a route's diagnostic is caused by a ListenerSet whose acceptance cannot be determined.
     fn follows_from_set(&self, finding: &Diagnostic, undecided: &BTreeSet<ObjectKey>) -> bool {
         finding.rule.code == ROUTE_NOT_SERVED
             && named_listeners(&self.offline.store, finding)
@@ -135,7 +136,7 @@ impl ForCluster {
     }
 }
 
-/// Fleets, for classes of any controller: manifests that were written for another one are checked as they are.
+/// Fleet mode for classes of any controller, so that manifests written for another one can be checked unchanged.
 fn engine(envoy: bool) -> Engine {
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
     let fleets =

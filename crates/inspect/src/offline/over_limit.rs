@@ -1,4 +1,4 @@
-//! Rules that Envoy cannot be given, as `check` reports them.
+//! The diagnostic for rules that exceed Envoy's route table limit.
 
 use portcullis_api::{Diagnostic, FieldPath, Rule, Severity};
 use portcullis_controller::object;
@@ -12,7 +12,7 @@ pub(crate) static OVER_LIMIT: Rule = Rule {
     hint: "remove \\b, \\B, and ^ or $ in the middle, from the regular expression, or give the route an exact hostname",
 };
 
-/// One for each such rule and listener.
+/// One diagnostic per affected rule and listener.
 pub(crate) fn diagnostics(model: &Model) -> impl Iterator<Item = Diagnostic> {
     rules_over_limit(model).into_iter().filter_map(|rule| {
         let path = FieldPath::of("spec").field("rules").index(rule.index);

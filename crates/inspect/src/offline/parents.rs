@@ -13,7 +13,7 @@ use super::Offline;
 
 /// All, or some, of the listeners that a route is attached to are not served.
 const NOT_SERVED: [&str; 2] = ["PC0405", "PC0406"];
-/// Routes that `explain` lists at most.
+/// The most routes that `explain` lists.
 const LISTED: usize = 10;
 
 /// A route that would be considered, if its listener were served.

@@ -1,7 +1,7 @@
-//! References that lead to nothing: what was refused there, or what may have been meant.
+//! Hints for dangling references: the target was rejected, or a similar name exists.
 //!
-//! Resolution says that a target is missing, and reads nothing else for it: names near to it would make every missing
-//! target depend on all objects of its kind. So what is near is looked up here, where findings are shown.
+//! Resolution only reports that a target is missing. Looking for similar names there would make every missing
+//! target depend on all objects of its kind, so it is done here, when diagnostics are shown.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey, Position};
 use portcullis_store::Store;
 use serde_json::Value;
 
-/// Findings at a reference, with the kind that is meant where the reference names none.
+/// The codes of diagnostics on references, each with the reference's default kind.
 const OF_REFERENCES: [(&str, Kind); 8] = [
     ("PC0303", Kind::GatewayClass),
     ("PC0315", Kind::Secret),
@@ -23,10 +23,10 @@ const OF_REFERENCES: [(&str, Kind); 8] = [
     ("PC0608", Kind::Secret),
 ];
 
-/// What is said about references, with the objects that there are and those that were refused.
+/// Adds hints to diagnostics on references, from the accepted and rejected objects.
 pub(crate) struct References<'a> {
     store: &'a Store,
-    /// Where the first fault of each refused object is.
+    /// The position of each rejected object's first error.
     refused: BTreeMap<&'a ObjectKey, &'a Position>,
 }
 
@@ -38,7 +38,7 @@ struct Reference {
 }
 
 impl<'a> References<'a> {
-    /// With the findings of admission.
+    /// `refusals` are the admission diagnostics.
     pub(crate) fn new(store: &'a Store, refusals: &'a [Diagnostic]) -> Self {
         let mut refused = BTreeMap::new();
         for refusal in refusals.iter().filter(|refusal| refusal.is_error()) {
@@ -51,7 +51,7 @@ impl<'a> References<'a> {
         Self { store, refused }
     }
 
-    /// A finding with what can be said of the reference that it is about.
+    /// Improves the message or hint of a diagnostic on a reference.
     pub(crate) fn explain(&self, finding: Diagnostic) -> Diagnostic {
         let Some(reference) = reference(self.store, &finding) else { return finding };
         let Reference { target, section, port } = &reference;
@@ -72,7 +72,7 @@ impl<'a> References<'a> {
         }
     }
 
-    /// The object of the same kind that may have been meant: one of the same namespace, or else of another.
+    /// Suggests an object of the same kind with a similar name, preferably in the same namespace.
     fn near(&self, missing: &ObjectKey) -> Option<String> {
         let keys: Vec<ObjectKey> = self.store.list(missing.kind).map(Object::key).collect();
         let (here, elsewhere): (Vec<_>, Vec<_>) =
@@ -93,12 +93,12 @@ fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
     read(at(&object, &finding.path)?, *kind, owner)
 }
 
-/// The object that is named by the reference which a finding is about.
+/// The target of the reference that a diagnostic is about.
 pub(super) fn target(store: &Store, finding: &Diagnostic) -> Option<ObjectKey> {
     reference(store, finding).map(|reference| reference.target)
 }
 
-/// The objects that refer to others.
+/// An object as JSON, if its kind can refer to others.
 pub(super) fn json(object: &Object) -> Option<Value> {
     match object {
         Object::Gateway(gateway) => serde_json::to_value(&**gateway).ok(),
@@ -145,7 +145,7 @@ fn read(written: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     })
 }
 
-/// The listener that may have been meant.
+/// Suggests a listener name.
 fn section_hint(parent: &Object, section: Option<&str>) -> Option<String> {
     let listeners: Vec<&str> = match parent {
         Object::Gateway(gateway) => gateway.spec.listeners.iter().map(|entry| entry.name.as_str()).collect(),
@@ -159,7 +159,7 @@ fn section_hint(parent: &Object, section: Option<&str>) -> Option<String> {
     }
 }
 
-/// The ports that there are instead.
+/// Lists the Service's ports.
 fn ports_hint(service: &portcullis_api::k8s_openapi::api::core::v1::Service) -> Option<String> {
     let ports = service.spec.as_ref()?.ports.as_ref()?;
     let ports: Vec<String> = ports.iter().map(|port| port.port.to_string()).collect();

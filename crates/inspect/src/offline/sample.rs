@@ -1,6 +1,6 @@
-//! What the tests of findings begin with.
+//! A manifest shared by the tests of diagnostics.
 
-/// A GatewayClass and the Gateway `web`, with listeners as a YAML list has them between its brackets.
+/// A GatewayClass and the Gateway `web`. `listeners` is the content of a YAML flow sequence.
 pub(crate) fn gateway(listeners: &str) -> String {
     format!(
         "\

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::Paint;
 
-/// Diagnostics for a person: what and where, the object and field, and what to do.
+/// Renders diagnostics as text: message, position, object, field and hint.
 pub fn diagnostics_text(diagnostics: &[Diagnostic], paint: Paint) -> String {
     let mut text = String::new();
     for diagnostic in diagnostics {
@@ -37,7 +37,7 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     }
 }
 
-/// How many of each severity, such as `1 error, 2 warnings`; empty where there are none.
+/// The count per severity, such as `1 error, 2 warnings`; empty if there are no diagnostics.
 pub fn tally(diagnostics: &[Diagnostic]) -> String {
     let of = |severity| -> usize {
         let found = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
@@ -53,7 +53,7 @@ pub fn tally(diagnostics: &[Diagnostic]) -> String {
     parts.collect::<Vec<_>>().join(", ")
 }
 
-/// Diagnostics for a program.
+/// Renders diagnostics as JSON.
 pub fn diagnostics_json(diagnostics: &[Diagnostic]) -> Value {
     json!({ "diagnostics": diagnostics.iter().map(one_json).collect::<Vec<_>>() })
 }
@@ -85,7 +85,7 @@ fn object_json(key: &ObjectKey) -> Value {
     })
 }
 
-/// What is known of an object that has no key.
+/// The known parts of an object that has no valid key.
 fn document_json(document: &Document) -> Value {
     json!({
         "apiVersion": document.api_version,
@@ -124,7 +124,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn text_says_what_where_and_what_to_do() {
+    fn text_has_message_position_and_hint() {
         assert_eq!(
             diagnostics_text(&samples(), Paint::PLAIN),
             "error[PC0203]: 70000 is no port\n  \
@@ -136,9 +136,9 @@ pub(super) mod tests {
         assert_eq!(tally(&[]), "");
     }
 
-    /// A kind that is not known, or an object without a name, is told as far as it says what it is.
+    /// This happens with an unknown kind, or an object without a name.
     #[test]
-    fn what_has_no_key_is_told_as_far_as_it_goes() {
+    fn an_object_without_a_key_is_identified_as_far_as_possible() {
         let mut diagnostic = Diagnostic::new(&REFUSED, FieldPath::of("kind"), "there is no such kind");
         diagnostic.document = Some(Box::new(Document {
             api_version: Some("gateway.networking.k8s.io/v1".to_owned()),
@@ -161,7 +161,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn json_has_every_part_and_null_for_what_is_not_known() {
+    fn json_has_every_field_and_null_for_unknown_values() {
         assert_eq!(
             diagnostics_json(&samples()),
             json!({"diagnostics": [

@@ -1,4 +1,4 @@
-//! Colours, where somebody looks.
+//! Terminal colours.
 
 use std::fmt::{self, Display};
 use std::io::IsTerminal;
@@ -13,7 +13,7 @@ pub struct Paint {
 }
 
 impl Paint {
-    /// Never colours.
+    /// No colours.
     pub const PLAIN: Self = Self { coloured: false };
 
     /// For standard output.
@@ -62,7 +62,7 @@ impl Paint {
         self.paint(Style::new().dimmed(), text)
     }
 
-    /// Rendered lines with all control characters escaped but line breaks and, if there are any, colours.
+    /// Escapes all control characters except line breaks and, if colours are on, colour sequences.
     pub fn sanitize(self, text: &str) -> String {
         let mut clean = String::with_capacity(text.len());
         let mut rest = text;
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_appear_only_where_wanted_and_do_not_count_as_width() {
+    fn colours_appear_only_when_enabled_and_add_no_width() {
         assert_eq!(format!("[{:<6}]", Paint::PLAIN.error("bad")), "[bad   ]");
         assert_eq!(format!("[{:<6}]", Paint { coloured: true }.good("ok")), "[\u{1b}[32mok    \u{1b}[0m]");
     }

@@ -1,4 +1,4 @@
-//! Diagnostics as SARIF 2.1.0, which code hosts show beside the lines.
+//! Diagnostics as SARIF 2.1.0, which code hosts show as line annotations.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -88,8 +88,8 @@ const fn level(severity: Severity) -> &'static str {
     }
 }
 
-/// A relative or absolute reference of a path (RFC 3986 §4.2), whose first segment never reads as a scheme. Readers of
-/// SARIF drop results without a place, so that standard input has one too.
+/// A path as a URI reference (RFC 3986 §4.2) whose first segment cannot be read as a scheme. Standard input gets
+/// one too, because SARIF consumers drop results without a location.
 fn uri(path: &Path) -> String {
     if path.as_os_str() == "-" {
         return "stdin".to_owned();

@@ -1,4 +1,4 @@
-//! Statuses as text, JSON and YAML.
+//! Statuses as text and JSON.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Paint;
 
-/// Statuses for a program.
+/// Renders statuses as a JSON list of objects.
 pub fn statuses_json(items: &[Item]) -> Value {
     let items: Vec<Value> = items
         .iter()
@@ -28,7 +28,7 @@ pub fn statuses_json(items: &[Item]) -> Value {
     json!({ "items": items })
 }
 
-/// Statuses for a person: a block an object, a line a condition, the message where something is wrong.
+/// Renders statuses as text: a block per object and a line per condition, with the message if it is unhealthy.
 pub fn statuses_text(items: &[Item], paint: Paint) -> String {
     let mut text = String::new();
     for Item { object, status } in items {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn text_explains_what_is_not_as_wished() {
+    fn text_shows_messages_of_unhealthy_conditions() {
         assert_eq!(
             statuses_text(&items(), Paint::PLAIN),
             "GatewayClass/c\n\

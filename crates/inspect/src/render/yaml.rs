@@ -6,10 +6,10 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 use serde_saphyr::DoubleQuoted;
 
-/// A value as YAML, which YAML 1.1 reads alike.
+/// Serializes a value as YAML that YAML 1.1 parsers read the same way. Fails only if the serializer does.
 pub fn yaml(value: &Value) -> Result<String, Failure> {
     if has_control_in_key(value) {
-        // The serializer cannot be made to quote a key; JSON is YAML too.
+        // The serializer cannot be made to quote a key, and JSON is valid YAML.
         return Ok(escape::json(&format!("{value:#}\n")).into_owned());
     }
     let text = serde_saphyr::to_string(&Yaml(value));
@@ -17,7 +17,7 @@ pub fn yaml(value: &Value) -> Result<String, Failure> {
     Ok(escape::json(&text).into_owned())
 }
 
-/// A value whose strings are in double quotes where they have control characters: YAML has escapes nowhere else.
+/// Double-quotes strings with control characters, since YAML allows escapes nowhere else.
 struct Yaml<'v>(&'v Value);
 
 impl Serialize for Yaml<'_> {
@@ -33,7 +33,7 @@ impl Serialize for Yaml<'_> {
     }
 }
 
-/// Line breaks alone need none, for a block scalar is indented.
+/// Line breaks need no escapes, because a block scalar is indented.
 fn needs_escapes(text: &str) -> bool {
     text.contains(|char| char != '\n' && escape::is_control(char))
 }

@@ -26,9 +26,8 @@ fn every_example_can_be_shown() {
     }
 }
 
-/// What people see holds no key.
 #[test]
-fn keys_are_not_shown() {
+fn private_keys_are_redacted_in_xds() {
     let shown = translated("certificates.yaml");
     let text = shown.to_string();
     assert!(text.contains("BEGIN CERTIFICATE"), "{text}");
@@ -36,9 +35,9 @@ fn keys_are_not_shown() {
     assert_eq!(shown["secrets"][0]["tls_certificate"]["private_key"]["inline_string"], REDACTED);
 }
 
-/// What people see of the model holds no key in any form, and reads as the resources do.
+/// The model's output has no private key in any encoding, and uses the names of the resources.
 #[test]
-fn a_model_is_shown_by_names_and_without_keys() {
+fn private_keys_are_redacted_in_the_model() {
     let shown = model("certificates.yaml");
     let text = shown.to_string();
     let manifest = std::fs::read_to_string(

@@ -11,7 +11,7 @@ use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 use crate::exit::Outcome;
 use crate::output;
 
-/// Say what is wrong with resources: what an API server would refuse, what they would not do, and lint
+/// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
 #[derive(Args, Debug)]
 #[command(after_help = "Exit code 0: nothing wrong, or warnings. 1: errors. 2: wrong usage.
 
@@ -23,25 +23,26 @@ pub(crate) struct Check {
     /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// For whom to print it: a person, a program, or a code host
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
-    /// Show notes as text too: what is worth knowing though nothing needs to change
+    /// Also print notes (informational findings) in text output
     #[arg(long)]
     notes: bool,
-    /// Judge them for `run --envoy`, as is done anyway where a class names portcullis.dev/envoy-gateway-controller
+    /// Validate for the Envoy engine (implied if a GatewayClass uses portcullis.dev/envoy-gateway-controller)
     #[arg(long)]
     envoy: bool,
-    /// Where the resources will be used
+    /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Target {
-    /// By `portcullis run`: Gateways share this machine's addresses, and the files are complete
+    /// With `portcullis run`: Gateways share this machine's addresses, and the files are the whole configuration
     Files,
-    /// In a cluster: each Gateway has its own address, and something else may create Secrets, Services and the like
+    /// In a cluster: each Gateway has its own address, and Secrets, Services and other objects may be created
+    /// elsewhere
     Cluster,
 }
 

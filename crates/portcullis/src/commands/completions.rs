@@ -8,14 +8,14 @@ use crate::cli::Cli;
 use crate::exit::Outcome;
 use crate::output;
 
-/// Print a completion script for a shell
+/// Print a shell completion script
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis completions bash > ~/.local/share/bash-completion/completions/portcullis
   portcullis completions zsh > ~/.zfunc/_portcullis
   portcullis completions fish > ~/.config/fish/completions/portcullis.fish")]
 pub(crate) struct Completions {
-    /// The shell
+    /// The shell to generate the script for
     shell: Shell,
 }
 

@@ -16,7 +16,8 @@ use crate::options::{
     AccessOptions, DataPlaneOptions, FleetEngine, FleetOptions, Placing, UpstreamOptions, values,
 };
 
-/// Work in a cluster: serve its Gateways with the data plane in this process or with fleets of proxies, and write their statuses
+/// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and
+/// write their statuses
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis controller --kubeconfig admin.conf --address-pool 198.51.100.0/26
@@ -29,21 +30,22 @@ In a pod the ServiceAccount is used; deploy/ has manifests with the permissions 
 pub(crate) struct Controller {
     #[command(flatten)]
     access: AccessOptions,
-    /// Networks, separated by commas, from which each Gateway gets an address of its own
+    /// Allocate each Gateway its own address from these CIDRs (comma-separated)
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network, conflicts_with_all = ["publish_service", "node_address"])]
     address_pool: Vec<IpNet>,
-    /// A Service whose addresses are those of the Gateways, because it leads to this node
+    /// Publish this Service's addresses as the Gateways' addresses; it must forward to this node
     #[arg(long, value_name = "NAMESPACE/NAME")]
     publish_service: Option<NamespacedName>,
-    /// Addresses of this node for Gateways that ask for none, separated by commas (default: those of its default routes)
+    /// This node's addresses, for Gateways that request none (comma-separated; default: the addresses of its
+    /// default routes)
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     node_address: Vec<IpAddr>,
     #[command(flatten)]
     upstreams: UpstreamOptions,
-    /// The Lease by which controllers agree who writes (default: portcullis in the pod's namespace)
+    /// The Lease for leader election (default: portcullis in the pod's namespace)
     #[arg(long, value_name = "NAMESPACE/NAME")]
     lease: Option<NamespacedName>,
-    /// What serves
+    /// Where traffic is served
     #[arg(long = "data-plane", value_name = "WHAT", value_enum, default_value = "embedded")]
     placing: Placing,
     #[command(flatten)]
@@ -77,10 +79,9 @@ impl Controller {
         Ok(Outcome::Clean)
     }
 
-    /// What the proxy that serves is started with.
+    /// The options of the embedded proxy.
     ///
-    /// # Errors
-    /// For options of fleets: none is passed over in silence.
+    /// If a fleet option was given, so that it is not silently ignored.
     fn embedded(&self) -> Result<ProxyOptions, Failure> {
         match self.fleets.given() {
             None => self.proxy(),
@@ -91,15 +92,14 @@ impl Controller {
         }
     }
 
-    /// What a proxy is started with.
+    /// The proxy options.
     fn proxy(&self) -> Result<ProxyOptions, Failure> {
         Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? })
     }
 
-    /// How fleets are given what they serve.
+    /// The engine that fleets run.
     ///
-    /// # Errors
-    /// For options that make no sense with fleets: none is passed over in silence.
+    /// If an option was given that does not apply to fleets, so that it is not silently ignored.
     fn fleets(&self) -> Result<Translation, Failure> {
         let engine = self.fleets.engine();
         let of_process = self.data_plane.of_process().filter(|_| engine == FleetEngine::Native);
@@ -122,24 +122,24 @@ impl Controller {
                 Err(failure.hint("--image is the image of our own proxies"))
             }
             FleetEngine::Native => {
-                self.data_plane.proxy(0)?; // what fleets could not be started with is told here
+                self.data_plane.proxy(0)?; // reject options now that the pods would fail on
                 Ok(Translation::Native)
             }
         }
     }
 
-    /// What the proxies of a native fleet are told as well.
+    /// The arguments that are passed on to native proxies.
     fn told_on(&self) -> Vec<String> {
         [self.upstreams.arguments(), self.data_plane.arguments()].concat()
     }
 
-    /// How this controller stands for election.
+    /// The Lease and this controller's identity for leader election.
     fn candidate(&self) -> Candidate {
         let NamespacedName { namespace, name } =
             self.lease.clone().unwrap_or_else(|| NamespacedName::here("portcullis"));
         let host = std::env::var("POD_NAME")
             .unwrap_or_else(|_| rustix::system::uname().nodename().to_string_lossy().into_owned());
-        // Two on one host, or a pod that was started again, are two candidates.
+        // Two processes on one host, or a restarted pod, must have different identities.
         let identity = format!("{host}_{}_{}", std::process::id(), jiff::Timestamp::now().as_millisecond());
         Candidate { namespace, name, identity }
     }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lease_has_a_namespace_and_every_candidate_a_name_of_its_own() {
+    fn the_lease_needs_a_namespace_and_each_candidate_has_a_unique_identity() {
         let one = parse("--lease edge/lock").unwrap().candidate();
         assert_eq!((one.namespace.as_str(), one.name.as_str()), ("edge", "lock"));
         assert!(one.identity.contains(&std::process::id().to_string()));
@@ -172,9 +172,8 @@ mod tests {
         }
     }
 
-    /// Options of the one data plane say nothing to the other.
     #[test]
-    fn options_fit_what_serves() {
+    fn options_of_the_other_data_plane_are_rejected() {
         for line in ["--xds-listen [::]:1", "--xds-certificates /x", "--image a", "--xds-ca-overlap 1s"] {
             assert!(parse(line).unwrap().embedded().is_err(), "{line}");
             assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleets().is_ok(), "{line}");
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_come_from_one_place() {
+    fn the_address_pool_excludes_other_address_sources() {
         assert!(parse("--address-pool 10.0.0.0/24 --publish-service a/b").is_err());
         assert!(parse("--address-pool 10.0.0.0/24 --node-address 10.0.0.1").is_err());
         assert!(parse("--publish-service a/b --node-address 10.0.0.1").is_ok());

@@ -1,4 +1,4 @@
-//! Pages of the documentation that follow from the source: `portcullis docs DIR` writes them, a test compares.
+//! The generated reference pages. `portcullis docs DIR` writes them, and a test checks that they are current.
 
 mod commands;
 mod diagnostics;
@@ -11,10 +11,10 @@ use portcullis_controller::Failure;
 
 use crate::exit::Outcome;
 
-/// Write the generated pages of the documentation
+/// Write the generated reference pages
 #[derive(Args, Debug)]
 pub(crate) struct Docs {
-    /// The folder to write to
+    /// The directory to write to
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

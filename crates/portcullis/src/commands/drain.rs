@@ -1,4 +1,4 @@
-//! `portcullis drain`: lets the Envoy of a pod finish before it is ended.
+//! `portcullis drain`: drains the Envoy of a pod before it is terminated.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,19 +11,19 @@ use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::values;
 
-/// Let an Envoy finish what it serves, as the hook that runs before its container is ended
+/// Drain an Envoy; used as the preStop hook of its container
 #[derive(Args, Debug)]
 pub(crate) struct Drain {
-    /// The Unix socket of its admin endpoint
+    /// The Unix socket of Envoy's admin interface
     #[arg(long, value_name = "PATH")]
     admin: PathBuf,
-    /// How long its health check still succeeds
+    /// How long to wait before failing the health check
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = values::duration)]
     delay: Duration,
-    /// How long it goes on after that, though it has no connection
+    /// Minimum drain time after that, even without open connections
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = values::duration)]
     at_least: Duration,
-    /// How long its connections may take
+    /// Maximum drain time for open connections
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::duration)]
     at_most: Duration,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `portcullis echo`: a backend that answers with the request.
+//! `portcullis echo`: an HTTP echo backend.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -9,12 +9,12 @@ use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::output;
 
-/// Answer HTTP requests with the request itself, as JSON; HTTP/1.1, or HTTP/2 by prior knowledge (h2c)
+/// Run an HTTP echo server that responds with the request as JSON (HTTP/1.1, or h2c with prior knowledge)
 #[derive(Args, Debug)]
 #[command(after_help = "The query of a request can ask for more: ?delay=2s waits before it answers, \
     ?status=503 answers with that status.")]
 pub(crate) struct Echo {
-    /// Where to listen
+    /// Listen address
     #[arg(value_name = "ADDR", default_value_t = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 3000))]
     address: SocketAddr,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, LocalityOptions};
 use crate::output::{self, Output};
 
-/// Say which listener, route, rule, filters and endpoints a request meets, and why not the others
+/// Show the listener, route, rule, filters and endpoints that a request would reach, and why other rules lose
 #[derive(Args, Debug)]
 #[command(override_usage = "portcullis explain [OPTIONS] [METHOD] URL {--from PATH...|--context NAME}")]
 #[command(after_help = "Examples:
@@ -25,29 +25,29 @@ udp://HOST:PORT ask about what TCP and UDP listeners pass on.
 
 A Host header (-H 'Host: NAME') is for the request, and the URL's host for the TLS handshake, as with curl.")]
 pub(crate) struct Explain {
-    /// The request: a method (default: GET) and a URL; or tls://, tcp:// or udp:// with host and port
+    /// The request: an optional method (default: GET) and a URL; or a tls://, tcp:// or udp:// address
     #[arg(value_name = "[METHOD] URL", required = true)]
     request: Vec<String>,
-    /// A header of the request; may be repeated
+    /// A request header (repeatable)
     #[arg(short = 'H', long = "header", value_name = "NAME: VALUE")]
     headers: Vec<String>,
-    /// A header as the filters of the listener leave it for the rules to see; may be repeated
+    /// A header that the listener's ExternalAuth filters would set before route matching (repeatable)
     #[arg(long, value_name = "NAME: VALUE")]
     granted: Vec<String>,
-    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input; may be repeated
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input (repeatable)
     #[arg(long, value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
     from: Vec<PathBuf>,
     #[command(flatten)]
     access: AccessOptions,
-    /// What `run` was told to add to every listener's port
+    /// The --port-offset that `run` was started with
     #[arg(long, value_name = "N", default_value_t = 0)]
     port_offset: u16,
     #[command(flatten)]
     locality: LocalityOptions,
-    /// Ask a running proxy which endpoints it uses: where its /endpoints is served
+    /// Admin address of a running proxy, to show its live endpoint states
     #[arg(long, value_name = "ADDR")]
     admin: Option<SocketAddr>,
-    /// For whom to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Output,
 }
@@ -74,7 +74,7 @@ impl Explain {
         Ok(exit::report_rejected(offline))
     }
 
-    /// What the command line asks about.
+    /// Builds the query from the command line.
     fn asked(&self, method: Option<&str>, url: &str) -> Result<Query, Failure> {
         let locality = self.locality.locality();
         let asked = match ConnectionQuery::parse(url) {
@@ -98,7 +98,7 @@ impl Explain {
         })
     }
 
-    /// Method, if one is named, and URL, and what follows them: paths, after `--from`'s first.
+    /// Splits the positional arguments into the optional method, the URL, and further paths for `--from`.
     fn request(&self) -> Result<(Option<&str>, &str, &[String]), Failure> {
         let is_method = |word: &str| !word.contains(['/', ':', '.']);
         match self.request.as_slice() {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_method_may_be_left_out_and_paths_may_follow() {
+    fn the_method_is_optional_and_paths_may_follow() {
         let expected = |method: Option<&str>, more: &[&str]| {
             let method = method.map(str::to_owned);
             (method, "http://a/".to_owned(), more.iter().map(|one| (*one).to_owned()).collect())

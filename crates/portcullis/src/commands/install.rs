@@ -1,4 +1,4 @@
-//! `portcullis install`: lays this program into a folder, for the containers of a pod that lack it.
+//! `portcullis install`: copies this binary to a volume, for the other containers of a pod.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -10,10 +10,10 @@ use portcullis_controller::Failure;
 
 use crate::exit::Outcome;
 
-/// Copy this program into a folder
+/// Copy this binary into a directory
 #[derive(Args, Debug)]
 pub(crate) struct Install {
-    /// The folder
+    /// The target directory
     #[arg(value_name = "FOLDER")]
     folder: PathBuf,
 }
@@ -27,8 +27,7 @@ impl Install {
     }
 }
 
-/// A container that is started again finds what it has written before, which may be running: it is replaced, not
-/// written over.
+/// Replaces the file by renaming, because a restarted container may find its earlier copy still running.
 fn copy(target: &Path) -> io::Result<()> {
     let beside = target.with_extension("new");
     fs::copy(std::env::current_exe()?, &beside)?;

@@ -9,12 +9,12 @@ use portcullis_fleet::host;
 
 use crate::exit::Outcome;
 
-/// Starts a program that ends with the process that started it
+/// Execute a program that is terminated when its parent process exits
 #[derive(Args, Debug)]
 pub(crate) struct Launch {
-    /// The process that it ends with
+    /// The process ID of the parent
     parent: u32,
-    /// The program
+    /// The program to execute
     program: OsString,
     /// Its arguments
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

@@ -11,7 +11,7 @@ use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::{DataPlaneOptions, UpstreamOptions, values};
 
-/// Serve what a controller gives: the proxy of a fleet, which reads no resources itself
+/// Run one proxy of a native fleet, configured by a controller over xDS
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis proxy --controller 192.0.2.1:18000 --node-id edge/web-0 --cluster edge/web
@@ -19,19 +19,20 @@ use crate::options::{DataPlaneOptions, UpstreamOptions, values};
 A controller with `--data-plane fleet --engine native` starts these in pods. A proxy is ready
 once it serves a complete configuration, and serves on when controllers are gone.")]
 pub(crate) struct Proxy {
-    /// Where the controllers are
+    /// Address of the controller's xDS server
     #[arg(long, value_name = "HOST:PORT", value_parser = values::host_and_port)]
     controller: (String, u16),
-    /// A folder with ca.crt, tls.crt and tls.key, by which controller and proxy know each other; read again when they change
+    /// Directory with ca.crt, tls.crt and tls.key for mTLS with the controller; reloaded when they change
     #[arg(long, value_name = "FOLDER", default_value = "/etc/portcullis/xds")]
     certificates: PathBuf,
-    /// What this proxy is called, unlike any other
+    /// A unique name for this proxy
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     node_id: String,
-    /// The fleet whose configuration it serves: NAMESPACE/NAME of a Gateway, or the name of a GatewayClass that merges its Gateways
+    /// The fleet to serve: NAMESPACE/NAME of a Gateway, or the name of a GatewayClass that merges its Gateways
     #[arg(long, value_name = "FLEET", value_parser = NonEmptyStringValueParser::new())]
     cluster: String,
-    /// Where the last complete configuration is kept, with its keys, for a start without a controller
+    /// Directory for the last complete configuration, including private keys, which lets the proxy start without a
+    /// controller
     #[arg(long, value_name = "FOLDER", default_value = "/var/lib/portcullis")]
     state_dir: PathBuf,
     #[command(flatten)]

@@ -17,7 +17,7 @@ use crate::logs::{self, LogOptions};
 use crate::options::{DataPlaneOptions, values};
 use crate::output;
 
-/// Serve the resources in files and folders, and reload them when they change
+/// Serve Gateways from manifest files, and reload them when they change
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis run examples/quickstart --echo --port-offset 18000
@@ -26,20 +26,20 @@ use crate::output;
 
 SIGTERM and SIGINT drain, a second one ends at once. SIGHUP and SIGUSR1 reopen the access log's file.")]
 pub(crate) struct Run {
-    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// Addresses for Gateways that ask for none, separated by commas (default: all)
+    /// Addresses to listen on for Gateways that request none (comma-separated; default: all)
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     bind: Vec<IpAddr>,
-    /// Added to every listener's port, so that no privileges are needed; redirects carry it
+    /// Add this to every listener port, to avoid privileged ports; redirects include it
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = values::port_offset)]
     port_offset: u16,
-    /// Let a small backend stand in for every Service without endpoints; it answers with the request as JSON
+    /// Start an echo backend for every Service without endpoints; it responds with the request as JSON
     #[arg(long, value_name = "IP[:PORT]", num_args = 0..=1, default_missing_value = "127.0.0.1")]
     echo: Option<EchoAddress>,
-    /// Take the listening sockets over from the process that was started with the same SOCKET, if there is one; then
-    /// wait there for the next
+    /// Hot restart: take over the listening sockets of the process started with the same SOCKET, if there is one,
+    /// then listen on SOCKET for the next
     #[arg(long, value_name = "SOCKET")]
     takeover: Option<PathBuf>,
     /// Serve with a local Envoy that Portcullis starts and configures: the path of its binary (1.40 or later)
@@ -106,11 +106,12 @@ enum EngineOptions<'a> {
     Envoy(&'a Path, Settings),
 }
 
-/// Prints all that is wrong at once; nothing is served. Notes are for `check`.
+/// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
 fn refuse(diagnostics: &[Diagnostic]) -> Outcome {
     let is_wrong = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
     let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_wrong).cloned().collect();
-    // Not queued, so that a slow reader gets all of it. No signal is handled yet, so SIGTERM ends the wait.
+    // Write directly, so that a slow reader gets everything. No signal handler is installed yet, so SIGTERM still
+    // ends the wait.
     logs::flush();
     output::print_error(&format!(
         "{}{}: nothing is served\n",
@@ -120,7 +121,7 @@ fn refuse(diagnostics: &[Diagnostic]) -> Outcome {
     Outcome::Refused
 }
 
-/// Where stand-ins listen. With a port, the first takes that and the others those that follow it.
+/// Where echo backends listen. With a port, they use consecutive ports from there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct EchoAddress(SocketAddr);
 
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shortest_line_has_the_documented_defaults() {
+    fn defaults_match_the_documentation() {
         let run = parse("dir").unwrap();
         assert_eq!(run.echo, None);
         let proxy = run.data_plane.proxy(run.port_offset).unwrap();
@@ -160,14 +161,14 @@ mod tests {
     }
 
     #[test]
-    fn addresses_to_bind_and_paths_are_demanded_and_checked() {
+    fn a_path_is_required_and_bind_addresses_are_validated() {
         for wrong in ["d --bind nowhere", ""] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn echo_may_have_an_address_and_does_not_take_a_path_for_one() {
+    fn echo_takes_an_optional_address_but_not_a_path() {
         let run = parse("dir --echo --workers 1").unwrap();
         assert_eq!(run.echo, Some(EchoAddress("127.0.0.1:0".parse().unwrap())));
         assert_eq!(parse("dir --echo [::1]:3000").unwrap().echo.unwrap().0, "[::1]:3000".parse().unwrap());

@@ -10,19 +10,19 @@ use crate::exit::{self, Outcome};
 use crate::options::AccessOptions;
 use crate::output;
 
-/// Show the status of each object as it would be written to a cluster, if every port could be bound
+/// Show the status that each object would get in a cluster, assuming that every port can be bound
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis status examples/quickstart
   portcullis status -o json - < gateway.yaml
   portcullis status --context staging")]
 pub(crate) struct Status {
-    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
     #[arg(value_name = "PATH", required_unless_present_any = ["kubeconfig", "context"], conflicts_with_all = ["kubeconfig", "context"])]
     paths: Vec<PathBuf>,
     #[command(flatten)]
     access: AccessOptions,
-    /// For whom to print it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
 }
@@ -51,9 +51,9 @@ impl Status {
 mod tests {
     use serde_json::json;
 
-    /// kubectl reads YAML 1.1, to which a plain `True` or `on` is a boolean.
+    /// kubectl reads YAML 1.1, in which an unquoted `True` or `on` is a boolean.
     #[test]
-    fn words_that_yaml_takes_for_something_else_are_quoted() {
+    fn strings_that_yaml_would_misread_are_quoted() {
         let text = portcullis_inspect::render::yaml(
             &json!({"status": "True", "name": "on", "port": "80", "plain": "web"}),
         )

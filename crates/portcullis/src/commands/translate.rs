@@ -1,4 +1,4 @@
-//! `portcullis translate`: what a data plane would get.
+//! `portcullis translate`: prints the configuration that an engine would receive.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use crate::exit::{self, Outcome};
 use crate::options::values;
 use crate::output;
 
-/// Show what a data plane would get, without keys
+/// Print the configuration that a data plane would receive, with private keys redacted
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis translate --to xds examples/quickstart
@@ -18,17 +18,17 @@ use crate::output;
   portcullis translate --to bootstrap examples/quickstart
   portcullis translate --to xds -o json - < gateway.yaml")]
 pub(crate) struct Translate {
-    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
-    /// What to show: xds is Envoy's resources by type, model what every engine reads, bootstrap what an Envoy is started with,
-    /// as an EnvoyProxy that says so
+    /// What to print: xds (Envoy's resources by type), model (the engine-neutral configuration) or bootstrap
+    /// (Envoy's bootstrap, as an EnvoyProxy)
     #[arg(long, value_name = "FORM")]
     to: Form,
-    /// Added to every listener's port in xds; the model has the ports that Gateways name
+    /// Add this to every listener port in xds output; the model keeps the Gateways' ports
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = values::port_offset)]
     port_offset: u16,
-    /// How to write it
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "yaml")]
     output: Format,
 }

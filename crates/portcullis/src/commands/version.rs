@@ -7,13 +7,13 @@ use serde_json::json;
 use crate::exit::Outcome;
 use crate::output::{self, Output};
 
-/// The release of the Gateway API whose rules are followed.
+/// The Gateway API release that is implemented.
 const GATEWAY_API: &str = "v1.7.0";
 
 /// Print the version
 #[derive(Args, Debug)]
 pub(crate) struct Version {
-    /// Print it for a person or for a program
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Output,
 }

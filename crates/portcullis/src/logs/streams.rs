@@ -1,5 +1,4 @@
-//! Standard output and error of a process that serves: written through queues, so that a reader that has stopped stops
-//! nothing else.
+//! Standard output and error of a serving process. Writes are queued, so that a stalled reader blocks nothing else.
 
 use std::io;
 use std::sync::OnceLock;
@@ -29,7 +28,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Writes lines of text to standard error: behind the queued lines of the log, if there is one.
+/// Writes lines to standard error, after any queued log lines.
 pub(crate) fn print_error(text: &str) {
     match STDERR.get() {
         Some(stderr) => stderr.write(Paint::stderr().sanitize(text).into_bytes()),
@@ -43,7 +42,7 @@ pub(crate) fn flush() {
     [&STDOUT, &STDERR].into_iter().filter_map(OnceLock::get).for_each(|stream| stream.flush(deadline));
 }
 
-/// Takes the events of the log, each in one write.
+/// Receives log events, one per write.
 pub(super) enum EventWriter {
     /// Its fields are escaped already.
     Text,

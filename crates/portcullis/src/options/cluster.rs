@@ -1,4 +1,4 @@
-//! Where the cluster is, as every command that reads one is told.
+//! The options that select a cluster.
 
 use std::path::PathBuf;
 
@@ -10,10 +10,10 @@ use portcullis_inspect::Offline;
 /// The cluster to read.
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct AccessOptions {
-    /// The kubeconfig of the cluster (default with --context: as kubectl)
+    /// The kubeconfig file (default with --context: the one kubectl uses)
     #[arg(long, value_name = "FILE")]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// The context of the kubeconfig (default: its current one)
+    /// The kubeconfig context (default: the current context)
     #[arg(long, value_name = "NAME")]
     pub(crate) context: Option<String>,
 }

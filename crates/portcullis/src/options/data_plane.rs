@@ -17,53 +17,55 @@ use portcullis_xds::Settings;
 
 use crate::options::{LocalityOptions, values};
 
-/// Where the admin endpoint listens unless told otherwise.
+/// The default address of the admin endpoint.
 const ADMIN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9975);
 
-/// How the data plane in this process serves.
+/// The data plane options.
 #[derive(Args, Debug)]
 pub(crate) struct DataPlaneOptions {
-    /// Worker threads (default: the CPUs that this process may use)
+    /// Number of worker threads (default: the number of available CPUs)
     #[arg(long, value_name = "N", value_parser = workers)]
     workers: Option<usize>,
-    /// Where /metrics, /endpoints, /readyz and /livez are served
+    /// Listen address of the admin endpoint (/metrics, /endpoints, /readyz, /livez)
     #[arg(long, value_name = "ADDR|off", default_value_t = Admin(Some(ADMIN)))]
     admin: Admin,
-    /// Networks of proxies in front, separated by commas: their X-Forwarded-* and x-request-id are believed, and
-    /// only their PROXY headers
+    /// CIDRs of trusted proxies in front (comma-separated): their X-Forwarded-* and x-request-id headers are
+    /// trusted, and PROXY protocol headers are accepted only from them
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = values::network)]
     trusted_proxies: Vec<IpNet>,
-    /// Listener ports, separated by commas, at which connections begin with a PROXY protocol header
+    /// Listener ports that expect a PROXY protocol header (comma-separated)
     #[arg(long, value_name = "PORT", value_delimiter = ',', value_parser = values::port)]
     proxy_protocol: Vec<u16>,
     #[command(flatten)]
     locality: LocalityOptions,
-    /// A line for each request, to standard output or a file
+    /// Write an access log in this format, to standard output or to PATH
     #[arg(long, value_name = "text|json[=PATH]", value_parser = access_log)]
     access_log: Option<AccessLogOptions>,
-    /// A header by which trusted proxies ask how a request was handled; the answer carries it
+    /// A request header with which trusted proxies can ask how the request was handled; the result is returned in
+    /// the same response header
     #[arg(long, value_name = "NAME", value_parser = header_name)]
     debug_header: Option<HeaderName>,
-    /// After SIGTERM: how long to go on accepting while load balancers notice (default: 0s, or what an EnvoyProxy says)
+    /// How long to keep accepting connections after SIGTERM, while load balancers catch up (default: 0s, or as set
+    /// by an EnvoyProxy)
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     drain_delay: Option<Duration>,
-    /// After that: how long open requests may last (default: 60s, or what an EnvoyProxy says)
+    /// How long in-flight requests may take after the drain delay (default: 60s, or as set by an EnvoyProxy)
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
     drain_timeout: Option<Duration>,
-    /// Set a limit or timeout, such as head-timeout=5s (may be repeated); docs/reference/limits.md lists them
+    /// Set a limit or timeout, such as head-timeout=5s (repeatable); see docs/reference/limits.md
     #[arg(long = "limit", value_name = "NAME=VALUE")]
     limits: Vec<String>,
 }
 
 impl DataPlaneOptions {
-    /// Whether `--access-log` writes JSON to standard output, which must then hold nothing else.
+    /// Whether `--access-log` writes JSON to standard output, where nothing else may then be printed.
     pub(crate) fn logs_json_to_stdout(&self) -> bool {
         self.access_log.as_ref().is_some_and(|log| {
             log.format == AccessLogFormat::Json && Destination::of(log.path.as_deref()) == Destination::Stdout
         })
     }
 
-    /// What the proxy is started with.
+    /// The options of the native proxy.
     pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, Failure> {
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
@@ -80,10 +82,9 @@ impl DataPlaneOptions {
         })
     }
 
-    /// What Envoy is told.
+    /// The xDS settings for Envoy.
     ///
-    /// # Errors
-    /// For options that are the native data plane's alone: none is passed over in silence.
+    /// If an option was given that only the native proxy supports, so that it is not silently ignored.
     pub(crate) fn envoy(&self, port_offset: u16) -> Result<Settings, Failure> {
         let native = [
             ("--access-log", self.access_log.is_some()),
@@ -104,17 +105,17 @@ impl DataPlaneOptions {
         })
     }
 
-    /// Whether a number of threads is asked for.
+    /// Whether `--workers` was given.
     pub(crate) fn has_workers(&self) -> bool {
         self.workers.is_some()
     }
 
-    /// Where metrics and health are served; none is nowhere.
+    /// The address of the admin endpoint, unless it is off.
     pub(crate) fn admin(&self) -> Option<SocketAddr> {
         self.admin.0
     }
 
-    /// Where the proxy stands.
+    /// The proxy's node and zone.
     pub(crate) fn locality(&self) -> Locality {
         self.locality.locality()
     }
@@ -133,8 +134,7 @@ impl DataPlaneOptions {
         }
     }
 
-    /// The first option that is about where and how a process of its own runs, if one is given: each proxy of a fleet is told
-    /// that by others.
+    /// The first per-process option that was given, if any. A fleet's proxies get these settings elsewhere.
     pub(crate) fn of_process(&self) -> Option<&'static str> {
         let options = [
             ("--workers", self.workers.is_some()),
@@ -146,7 +146,7 @@ impl DataPlaneOptions {
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
     }
 
-    /// How the proxies of a fleet serve that are told the same.
+    /// These options as arguments for the proxies of a native fleet.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
         let mut say = |name: &str, value: String| arguments.push(format!("{name}={value}"));
@@ -181,7 +181,7 @@ impl DataPlaneOptions {
     }
 }
 
-/// What is wrong with a setting, and the limit that may have been meant.
+/// The error for an invalid `--limit`, with a suggestion for a misspelled name.
 fn unusable(setting: &str, error: &LimitError) -> Failure {
     let failure = Failure::usage(format!("--limit {setting}: {error}"));
     let LimitError::Unknown(name) = error else { return failure };
@@ -191,14 +191,13 @@ fn unusable(setting: &str, error: &LimitError) -> Failure {
     }
 }
 
-/// A number of threads: as many as there are processors is the most that is of use, and each takes memory and sockets
-/// at every port.
+/// Parses a thread count. More threads than CPUs do not help, and each costs memory and a socket per port.
 fn workers(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|number| (1..=MAX_WORKERS).contains(number));
     number.ok_or_else(|| format!("expected a number from 1 to {MAX_WORKERS}"))
 }
 
-/// The admin address; none is off.
+/// The admin address, or `None` for `off`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Admin(Option<SocketAddr>);
 
@@ -264,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_said_means_the_documented_defaults() {
+    fn defaults_match_the_documentation() {
         let options = parse("").unwrap();
         assert_eq!(
             options.overrides().drain(None),
@@ -275,7 +274,7 @@ mod tests {
         assert_eq!((proxy.access_log, proxy.limits), (None, Limits::default()));
     }
 
-    /// What the command line says wins; the rest is as an EnvoyProxy says.
+    /// An option wins; the EnvoyProxy supplies the rest.
     #[test]
     fn settings_say_what_no_option_says() {
         let settings = serde_json::json!({"concurrency": 3, "shutdown": {"drainTimeout": "20s"}});
@@ -303,9 +302,9 @@ mod tests {
         assert_eq!(options.overrides().workers(Some(&settings)), Some(2));
     }
 
-    /// What a controller is told its fleets are told.
+    /// A controller passes its options on to its fleets.
     #[test]
-    fn arguments_say_the_same() {
+    fn arguments_round_trip() {
         let line = "--trusted-proxies 10.0.0.0/8,::1 --proxy-protocol 80,443 --access-log json=/tmp/a --debug-header x-why \
                     --limit head-timeout=2s --limit slow-start=0s";
         let told = parse(line).unwrap();

@@ -1,4 +1,4 @@
-//! The options about fleets.
+//! The options for `controller --data-plane fleet`.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -10,65 +10,68 @@ use portcullis_model::UpstreamScope;
 
 use crate::options::values;
 
-/// What serves.
+/// Where traffic is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Placing {
-    /// This process serves the GatewayClasses of portcullis.dev/gateway-controller
+    /// In this process, for GatewayClasses with controllerName portcullis.dev/gateway-controller
     Embedded,
-    /// Proxies of their own serve each Gateway
+    /// In a separate Deployment of proxies for each Gateway
     Fleet,
 }
 
-/// Which proxies a fleet is made of.
+/// The proxy that fleets run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FleetEngine {
-    /// Envoys, for the GatewayClasses of portcullis.dev/envoy-gateway-controller
+    /// Envoy, for GatewayClasses with controllerName portcullis.dev/envoy-gateway-controller
     #[default]
     Envoy,
-    /// Portcullis's own, for the GatewayClasses of portcullis.dev/gateway-controller
+    /// The Portcullis proxy, for GatewayClasses with controllerName portcullis.dev/gateway-controller
     Native,
 }
 
-/// How proxies come by what they serve; with --data-plane fleet.
+/// The options that need `--data-plane fleet`.
 #[derive(Args, Debug)]
 pub(crate) struct FleetOptions {
-    /// Which proxies fleets are made of (default: envoy)
+    /// The proxy that fleets run (default: envoy)
     #[arg(long, value_name = "ENGINE", value_enum)]
     engine: Option<FleetEngine>,
-    /// Where proxies take their configuration from (default: port 18000 of all addresses)
+    /// Listen address of the xDS server that configures the proxies (default: port 18000 on all addresses)
     #[arg(long, value_name = "ADDR")]
     xds_listen: Option<SocketAddr>,
-    /// The Secret with the authority that proxies and controllers trust; made and renewed by the controller that leads (default: portcullis-xds in the pod's namespace)
+    /// The Secret with the CA for mTLS between controllers and proxies; the leader creates and rotates it (default:
+    /// portcullis-xds in the pod's namespace)
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "xds_certificates")]
     xds_secret: Option<NamespacedName>,
-    /// A folder with ca.crt, tls.crt and tls.key instead, read again when they change
+    /// Use ca.crt, tls.crt and tls.key from this directory instead of --xds-secret; reloaded when they change
     #[arg(long, value_name = "FOLDER")]
     xds_certificates: Option<PathBuf>,
-    /// Where proxies reach the controllers (default: portcullis-xds in the pod's namespace, at the port of --xds-listen)
+    /// The address that proxies use to reach the xDS server (default: the Service portcullis-xds in the pod's
+    /// namespace, on the port of --xds-listen)
     #[arg(long, value_name = "HOST:PORT", value_parser = values::host_and_port)]
     xds_address: Option<(String, u16)>,
-    /// The image of Envoy, unless an EnvoyProxy names another (default: docker.io/envoyproxy/envoy:distroless-v1.40.0)
+    /// The Envoy image, unless an EnvoyProxy sets one (default: docker.io/envoyproxy/envoy:distroless-v1.40.0)
     #[arg(long, value_name = "IMAGE")]
     envoy_image: Option<String>,
-    /// The image of this program, which serves in the pods of native fleets and drains the Envoys of others (default: portcullis with the tag of its version)
+    /// The Portcullis image, used for native proxies and to drain Envoy pods (default: portcullis, tagged with this
+    /// version)
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
-    /// How long a new authority is trusted before anything is signed with it (default: 1h)
+    /// During CA rotation, how long the new CA is trusted before it signs certificates (default: 1h)
     #[arg(long, value_name = "TIME", value_parser = values::duration, conflicts_with = "xds_certificates")]
     xds_ca_overlap: Option<Duration>,
 }
 
-/// Where proxies are listened for unless told otherwise.
+/// The default listen address of the xDS server.
 const LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 18_000);
-/// Kubelets bring a changed Secret to its pods within minutes.
+/// Kubelets propagate a changed Secret to its pods within minutes.
 const OVERLAP: Duration = Duration::from_secs(3600);
-/// The Envoy that the resources are tested with.
+/// The Envoy version that the xDS resources are tested with.
 const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.0";
-/// As `deploy/` calls it.
+/// The image name that `deploy/` uses.
 const IMAGE: &str = concat!("portcullis:", env!("CARGO_PKG_VERSION"));
 
 impl FleetOptions {
-    /// The first option that is given, if any.
+    /// The first of these options that was given, if any.
     pub(crate) fn given(&self) -> Option<&'static str> {
         let options = [
             ("--engine", self.engine.is_some()),
@@ -83,12 +86,12 @@ impl FleetOptions {
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
     }
 
-    /// Which proxies fleets are made of.
+    /// The proxy that fleets run.
     pub(crate) fn engine(&self) -> FleetEngine {
         self.engine.unwrap_or_default()
     }
 
-    /// Whether an image of Envoy is named.
+    /// Whether `--envoy-image` was given.
     pub(crate) fn has_envoy_image(&self) -> bool {
         self.envoy_image.is_some()
     }

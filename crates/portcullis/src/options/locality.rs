@@ -1,16 +1,17 @@
-//! Where a proxy stands, told by options.
+//! The options for topology-aware routing.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use portcullis_model::Locality;
 
-/// Where the proxy stands: endpoints that are meant for its node or zone are preferred.
+/// The proxy's node and zone.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct LocalityOptions {
-    /// The node that the proxy is on: endpoints that are meant for it are preferred
+    /// The node that the proxy runs on; endpoints hinted for it are preferred
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) node: Option<String>,
-    /// The zone that it is in (in a cluster, unless told: that of the node)
+    /// The zone that the proxy runs in; endpoints hinted for it are preferred (default in a cluster: the node's
+    /// zone)
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) zone: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Where backends may be, told by an option of every command that serves a cluster's Gateways.
+//! The option that allows otherwise blocked backend addresses, for commands that serve a cluster's Gateways.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,10 +9,11 @@ use portcullis_model::UpstreamScope;
 
 use crate::options::values;
 
-/// What backends may be beyond the network.
+/// The exceptions to the backend address restrictions.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct UpstreamOptions {
-    /// Let backends be in these networks, or be sockets of this machine, though it is loopback or link-local
+    /// Allow backends in these CIDRs, or on Unix sockets (comma-separated). Loopback and link-local addresses are
+    /// blocked by default
     #[arg(long, value_name = "CIDR|unix", value_delimiter = ',')]
     allow_backend: Vec<AllowedBackend>,
 }
@@ -27,7 +28,7 @@ impl UpstreamOptions {
         UpstreamScope::Network { allowed: networks.collect(), unix }
     }
 
-    /// The same for another process.
+    /// This option as arguments for another process.
     pub(crate) fn arguments(&self) -> Vec<String> {
         self.allow_backend.iter().map(|allowed| format!("--allow-backend={allowed}")).collect()
     }
@@ -77,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn backends_are_guarded_unless_told_otherwise() {
+    fn local_backends_are_blocked_by_default() {
         assert_eq!(parse(&[]).unwrap().scope(), UpstreamScope::Network { allowed: [].into(), unix: false });
         let open = parse(&["--allow-backend", "127.0.0.0/8,169.254.1.1,unix"]).unwrap();
         let networks = ["127.0.0.0/8", "169.254.1.1/32"].map(|network| network.parse().unwrap());
@@ -85,9 +86,9 @@ mod tests {
         assert!(parse(&["--allow-backend", "all"]).is_err());
     }
 
-    /// What one process is told it tells another.
+    /// A controller passes the option on to its fleets.
     #[test]
-    fn arguments_say_the_same() {
+    fn arguments_round_trip() {
         let told = parse(&["--allow-backend", "127.0.0.0/8,::1,unix"]).unwrap();
         let arguments = told.arguments();
         let again = parse(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();

@@ -1,4 +1,4 @@
-//! Values of options.
+//! Parsers for option values.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ pub(crate) fn port(text: &str) -> Result<u16, String> {
     ports(text, 1)
 }
 
-/// What is added to ports.
+/// A port offset.
 pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
     ports(text, 0)
 }
@@ -20,13 +20,13 @@ fn ports(text: &str, least: u16) -> Result<u16, String> {
     number.ok_or_else(|| format!("expected a number from {least} to {}", u16::MAX))
 }
 
-/// A network, or the one of an address alone.
+/// A CIDR, or a single address.
 pub(crate) fn network(text: &str) -> Result<IpNet, String> {
     let network = text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
     network.map_err(|_| "expected a network such as 10.0.0.0/8, or an address".to_owned())
 }
 
-/// A server and its port.
+/// `HOST:PORT`.
 pub(crate) fn host_and_port(text: &str) -> Result<(String, u16), String> {
     let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let host = |host: &str| host.trim_start_matches('[').trim_end_matches(']').to_owned();
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_is_a_name_or_an_address_and_a_port() {
+    fn host_and_port_accepts_names_and_addresses() {
         let of = |host: &str, port: u16| Ok((host.to_owned(), port));
         assert_eq!(host_and_port("portcullis-xds.edge.svc:18000"), of("portcullis-xds.edge.svc", 18_000));
         assert_eq!(host_and_port("[::1]:1"), of("::1", 1));
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_the_network_of_itself() {
+    fn a_bare_address_is_a_single_host_network() {
         assert_eq!(network("10.1.0.0/16").unwrap().to_string(), "10.1.0.0/16");
         assert_eq!(network("10.0.0.1").unwrap().to_string(), "10.0.0.1/32");
         assert_eq!(network("::1").unwrap().to_string(), "::1/128");

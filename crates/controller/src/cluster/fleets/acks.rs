@@ -1,4 +1,4 @@
-//! What the proxies of fleets say, as reports on what they serve.
+//! Derives bind and readiness reports from the ACKs and NACKs of each fleet's proxies.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,45 +12,45 @@ use crate::active_reports::Told;
 use crate::envoy::bind_failure;
 use crate::reconciler::point;
 
-/// How long proxies that were there, or may have been before this controller was, may take to come back before their
-/// absence is told. A proxy tries at least every three seconds.
+/// How long proxies may take to reconnect, after a disconnect or a controller restart, before they are reported
+/// absent. A proxy retries at least every three seconds.
 pub(in crate::cluster) const ABSENCE: Duration = Duration::from_secs(15);
 
-/// The resources that are bound addresses, of either engine; their names tell which.
+/// The resource types that represent a bound address, for each engine. The resource name encodes the address.
 const BOUND: [ResourceType; 2] = [ResourceType::Listener, ResourceType::NativePort];
 
-/// What is told of a fleet without any proxy.
+/// The status message of a fleet without a connected proxy.
 const NOBODY: &str = "no proxy of the Gateway is connected to this controller yet";
 
-/// The fleets, and what was said of them.
+/// The ACK state of all fleets.
 pub(super) struct Heard {
     started: Instant,
     fleets: BTreeMap<Arc<str>, Fleet>,
-    /// What the pods of fleets wait for, where that is known: nothing, if some are ready.
+    /// What each fleet's pods are waiting for, if known. `None` means that some pods are ready.
     pods: HashMap<Arc<str>, Option<Arc<str>>>,
-    /// Proxies of fleets that are not known yet, or no more.
+    /// Proxies of fleets that are not published yet, or were withdrawn.
     strangers: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
 }
 
 struct Fleet {
     owner: ObjectKey,
     generation: Generation,
-    /// The versions of the listeners that its proxies are to have.
+    /// The listener versions that its proxies should have.
     wanted: Versions,
     proxies: HashMap<Arc<str>, Proxy>,
-    /// From when on it is told that there is none.
+    /// When the fleet is reported absent if it still has no proxy.
     awaited: Instant,
-    /// What its pods wait for, where that is known.
+    /// What its pods are waiting for, if known.
     pods: Option<Option<Arc<str>>>,
     told: Told,
 }
 
-/// Versions of listeners by name.
+/// Listener versions by name.
 type Versions = BTreeMap<Arc<str>, Arc<str>>;
 
 #[derive(Default)]
 struct Proxy {
-    /// How many streams it has: a new one may begin before the end of the old one is noticed.
+    /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
     applied: Versions,
     refused: BTreeMap<Arc<str>, Refused>,
@@ -67,7 +67,7 @@ impl Heard {
         Self { started: now, fleets: BTreeMap::new(), pods: HashMap::new(), strangers: HashMap::new() }
     }
 
-    /// Takes note of what a fleet is to have.
+    /// Records the snapshot that was published for a fleet.
     pub(super) fn publish(
         &mut self,
         (name, owner): (&Arc<str>, &ObjectKey),
@@ -76,7 +76,7 @@ impl Heard {
     ) -> Vec<Change> {
         let addresses = BOUND.into_iter().flat_map(|kind| snapshot.of(kind));
         let wanted = addresses.map(|one| (Arc::clone(&one.name), Arc::clone(&one.version))).collect();
-        // A controller that has just begun does not know who is on the way to it.
+        // After a restart, give proxies time to reconnect.
         let awaited = if now < self.started + ABSENCE { self.started + ABSENCE } else { now };
         let (strangers, pods, owner) = (&mut self.strangers, &self.pods, owner.clone());
         let fleet = self.fleets.entry(Arc::clone(name)).or_insert_with(|| Fleet {
@@ -92,7 +92,7 @@ impl Heard {
         fleet.tell(now)
     }
 
-    /// Takes note of what the pods of a fleet wait for: nothing, if some are ready.
+    /// Records what a fleet's pods are waiting for: `None` if some are ready.
     pub(super) fn see(&mut self, name: &str, awaits: Option<&Arc<str>>, now: Instant) -> Vec<Change> {
         self.pods.insert(name.into(), awaits.cloned());
         let Some(fleet) = self.fleets.get_mut(name) else { return Vec::new() };
@@ -109,7 +109,7 @@ impl Heard {
         fleet.told.renew([])
     }
 
-    /// Takes what the server says; gives what is told otherwise than before.
+    /// Handles an event of the xDS server. Returns the reports that changed.
     pub(super) fn hear(&mut self, event: &Event, now: Instant) -> Vec<Change> {
         let (Event::Connected { node }
         | Event::Disconnected { node }
@@ -136,19 +136,19 @@ impl Heard {
         fleet.tell(now)
     }
 
-    /// When to ask [`late`](Self::late), if ever.
+    /// When to call [`expire`](Self::expire) next, if at all.
     pub(super) fn next(&self) -> Option<Instant> {
         let absent = self.fleets.values().filter(|fleet| fleet.is_absent() && !fleet.is_told_absent());
         absent.map(|fleet| fleet.awaited).min()
     }
 
-    /// What has to be told because somebody has not come.
+    /// Reports the fleets whose proxies did not connect in time.
     pub(super) fn late(&mut self, now: Instant) -> Vec<Change> {
         self.fleets.values_mut().flat_map(|fleet| fleet.tell(now)).collect()
     }
 }
 
-/// Takes note of what a proxy says of itself.
+/// Updates the state of the proxy that an event is about.
 fn note(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Event) {
     match event {
         Event::Connected { .. } => proxies.entry(Arc::clone(&node.id)).or_default().streams += 1,
@@ -184,13 +184,13 @@ impl Proxy {
         let failure = match reason {
             RefusalReason::CannotBind => crate::reconciler::cause(&bind_failure(words)),
             RefusalReason::Invalid => BindFailure::Refused,
-            RefusalReason::AccessLog => return, // it serves
+            RefusalReason::AccessLog => return, // the listener still serves
         };
         let refused = Refused { version: Arc::clone(&resource.version), failure, words: Arc::clone(words) };
         self.refused.insert(Arc::clone(&resource.name), refused);
     }
 
-    /// It has everything that it has not refused.
+    /// The proxy is in sync: it has every resource that it did not reject.
     fn settle(&mut self, wanted: &Versions) {
         self.refused.retain(|name, refused| wanted.get(name) == Some(&refused.version));
         let had: Versions = std::mem::take(&mut self.applied);
@@ -207,7 +207,7 @@ impl Proxy {
 }
 
 impl Fleet {
-    /// Whether it has no proxy anywhere.
+    /// Whether the fleet has no proxy on any controller.
     fn is_absent(&self) -> bool {
         self.proxies.is_empty() && self.pods != Some(None)
     }
@@ -216,10 +216,11 @@ impl Fleet {
         self.told.get(&ReportKey::FleetAwaits(self.owner.clone())).is_some()
     }
 
-    /// What is said otherwise than before.
+    /// Recomputes the fleet's reports and returns those that changed.
     fn tell(&mut self, now: Instant) -> Vec<Change> {
         let reports: Vec<Report> = match self.proxies.is_empty() {
-            // They are connected to another controller, and became ready when they had all that they should have.
+            // The proxies are connected to another controller. They only become ready once they have their whole
+            // configuration.
             true if self.pods == Some(None) => {
                 self.wanted.keys().filter_map(|name| self.bound(name)).collect()
             }
@@ -237,8 +238,8 @@ impl Fleet {
         Some(Report::FleetBind(self.owner.clone(), point(address_of(name)?), BindOutcome::Bound))
     }
 
-    /// How binding a listener's address went: it is bound when a proxy has the listener and none refuses it. While a change
-    /// is on its way, what is there serves on.
+    /// The bind report of a listener: bound if a proxy has it and none rejects it. During an update, the previous
+    /// version keeps serving.
     fn report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
         let point = point(address_of(name)?);
         let key = ReportKey::FleetBind(self.owner.clone(), point);

@@ -1,4 +1,4 @@
-//! The Secrets by which the Envoys of fleets prove whose they are.
+//! The Secrets with the client certificate of each fleet.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,26 +12,26 @@ use tokio::time::sleep;
 
 use super::server_tls::Trust;
 
-/// How often it is looked whether one has to be renewed.
+/// How often certificates are checked for renewal.
 const INTERVAL: Duration = Duration::from_secs(600);
-/// The same after something went wrong.
+/// The retry interval after an error.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The metadata of each fleet's Secret, by what the fleet is called.
+/// The metadata of each fleet's Secret, by fleet name.
 pub(super) type Wanted = BTreeMap<String, Value>;
 
-/// Writes them, while this controller leads.
+/// Issues and renews the certificates while this controller is the leader.
 pub(super) struct Certificates {
     client: Client,
     trust: Trust,
     leading: watch::Receiver<bool>,
     wanted: watch::Receiver<Arc<Wanted>>,
-    /// What Secrets were found to hold, by what the fleet is called.
+    /// The last known content of each Secret, by fleet name.
     known: BTreeMap<String, (Value, Issued)>,
 }
 
 impl Certificates {
-    /// Starts on the current runtime; who sends says which there are to be.
+    /// Spawns the task on the current runtime. The sender sets the desired Secrets.
     pub(super) fn start(
         client: Client,
         trust: Trust,
@@ -61,13 +61,13 @@ impl Certificates {
                 changed = self.wanted.changed() => if changed.is_err() { return },
                 changed = self.trust.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
-                // Somebody may have taken one away.
+                // Read the Secrets again, in case one was deleted.
                 () = sleep(pause) => self.known.clear(),
             }
         }
     }
 
-    /// Has a fleet's Secret hold what it should.
+    /// Ensures that a fleet's Secret holds a current certificate.
     async fn issue(&mut self, authority: &Authority, fleet: &str, metadata: &Value) -> Result<(), String> {
         let now = SystemTime::now();
         let known = self.known.get(fleet).map(|(_, issued)| issued.clone());

@@ -1,4 +1,4 @@
-//! What fleets are made of in the cluster.
+//! The Kubernetes objects that make up each fleet.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,33 +23,33 @@ use crate::cluster::gateways::is_accepted;
 use crate::envoy::metric_sinks;
 use crate::reconciler::Control;
 
-/// What says which fleets there are, and what they are made of.
+/// The kinds that determine which fleets exist and how they are deployed.
 const FLEETS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
-/// What says where metrics are sent, which Envoys know from their start on.
+/// The kinds that determine metric sinks, which are part of Envoy's bootstrap.
 const COLLECTORS: [Kind; 5] =
     [Kind::Service, Kind::Backend, Kind::ReferenceGrant, Kind::BackendTlsPolicy, Kind::ConfigMap];
 
-/// Keeps what fleets are made of.
+/// Keeps the objects of all fleets up to date.
 pub(in crate::cluster) struct Objects {
     writer: FleetWriter,
     certificates: watch::Sender<Arc<Wanted>>,
     controllers: Vec<Arc<str>>,
     namespace: String,
     supplies: Supplies,
-    /// Whether any EnvoyProxy asks for it.
+    /// Whether any EnvoyProxy configures a metric sink.
     sends_metrics: Cell<bool>,
 }
 
-/// What all fleets are given.
+/// The pod settings that all fleets share.
 struct Supplies {
     engine: Translation,
     image: String,
     own_image: String,
     host: String,
     port: u16,
-    /// What our own proxies are told as well.
+    /// Extra arguments for native proxies.
     told_on: Vec<String>,
-    /// What Envoys are told beside the model.
+    /// The xDS settings for Envoys.
     settings: Settings,
 }
 
@@ -68,7 +68,7 @@ impl Objects {
         Self { writer, certificates, controllers, namespace, supplies, sends_metrics: Cell::new(false) }
     }
 
-    /// Whether changes can make a difference.
+    /// Whether the changes can affect any fleet's objects.
     pub(in crate::cluster) fn is_touched_by(&self, changes: &ChangeSet) -> bool {
         let is_of = |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
         is_of(&FLEETS)
@@ -76,7 +76,7 @@ impl Objects {
             || changes.reports.iter().any(|report| matches!(report, ReportKey::Refused(_)))
     }
 
-    /// Says what there shall be.
+    /// Recomputes the desired objects.
     pub(in crate::cluster) fn update(&self, control: &Control) {
         let accepted = |set: &ObjectKey| is_accepted(control, set);
         self.sends_metrics.set(false);
@@ -116,7 +116,7 @@ impl Objects {
         });
     }
 
-    /// What is seen of a fleet next.
+    /// The next observed fleet status.
     pub(in crate::cluster) async fn news(&mut self) -> FleetStatus {
         self.writer.next_status().await
     }
@@ -127,7 +127,7 @@ fn sends_metrics(settings: &EnvoyProxySpec) -> bool {
     metrics.is_some_and(|metrics| !metrics.sinks.is_empty())
 }
 
-/// Where a fleet is reached, as a change.
+/// A fleet's addresses, as a store change.
 pub(super) fn reached(news: &FleetStatus) -> Change {
     match &news.addresses {
         Some(addresses) => Change::Report(Report::FleetAddresses(news.fleet.clone(), Arc::clone(addresses))),
@@ -196,7 +196,7 @@ impl Supplies {
         };
         let bootstrap = bootstrap.json();
         let wanted = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
-        // One that cannot be is refused on its EnvoyProxy, and then governs nobody.
+        // An invalid bootstrap is reported on its EnvoyProxy, which then applies to no fleet.
         let changed = wanted.and_then(|wanted| crate::envoy::bootstrap::changed(&bootstrap, wanted).ok());
         cluster::Envoy {
             image: self.image.clone(),

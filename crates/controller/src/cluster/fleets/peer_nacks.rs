@@ -1,7 +1,8 @@
-//! What proxies refuse, from the controllers that hear it to the one that writes statuses.
+//! Shares NACKs between controllers, so that the leader can report them in statuses.
 //!
-//! A proxy speaks to one controller, which mostly does not lead. Each that does not leaves what it has heard in a Secret that all
-//! follow: proxies' words may be about any namespace. Where nothing is refused, nothing is written.
+//! A proxy connects to one controller, which is usually not the leader. Each follower writes the NACKs it received
+//! to a Secret that all controllers watch; it is a Secret because error messages may concern any namespace. Nothing
+//! is written while there are no NACKs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,34 +16,34 @@ use tokio::time::sleep;
 use crate::nacks::Complaints;
 
 const KEY: &str = "refusals.json";
-/// How long a note counts, so that those of a controller that is gone do not stay; it is renewed after half of that.
+/// How long an entry is valid, so that those of a dead controller expire. It is renewed at half of this.
 const LIFETIME: Duration = Duration::from_secs(60);
-/// How often notes are looked at while nothing changes.
+/// How often entries are checked while nothing changes.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Objects of which a note tells at most: a Secret holds 1 MiB.
+/// The most objects in an entry, because a Secret is limited to 1 MiB.
 const MOST_OBJECTS: usize = 100;
 
-/// What one controller has heard.
+/// The NACKs that one controller received.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 struct Note {
     until: Timestamp,
     said: Complaints,
 }
 
-/// By controller.
+/// Entries by controller identity.
 type Notes = BTreeMap<String, Note>;
 
-/// One controller's part in it.
+/// One controller's access to the shared Secret.
 pub(super) struct Hearsay {
     pub(super) secret: ManagedSecret,
     pub(super) identity: String,
     pub(super) leading: watch::Receiver<bool>,
-    /// What its own proxies refuse.
+    /// The NACKs of this controller's proxies.
     pub(super) here: watch::Receiver<Complaints>,
 }
 
 impl Hearsay {
-    /// Keeps the controller's note, and tells of the others', for as long as it runs.
+    /// Keeps this controller's entry current, and passes the other controllers' entries to `on_update`.
     pub(super) async fn run(mut self, tell: impl Fn(Vec<Complaints>)) {
         let mut held = self.secret.watch();
         loop {
@@ -78,7 +79,7 @@ impl Hearsay {
     }
 }
 
-/// The notes that still count, with what one controller has to say now.
+/// Drops expired entries, and updates the entry of `identity`.
 fn renewed(mut notes: Notes, identity: &str, said: Complaints, now: Timestamp) -> Notes {
     notes.retain(|_, note| note.until > now);
     let fresh = notes.remove(identity).filter(|note| note.said == said && note.until > now + LIFETIME / 2);
@@ -95,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_is_renewed_in_time_and_goes_with_its_cause_or_its_controller() {
+    fn an_entry_is_renewed_in_time_and_removed_when_empty_or_expired() {
         let origin = Origin { kind: "HTTPRoute".into(), namespace: "n".into(), name: "r".into() };
         let said = Complaints::from([(origin, ["no".into()].into())]);
         let at = |second| Timestamp::from_second(second).unwrap();

@@ -1,4 +1,4 @@
-//! By what controllers and proxies know each other: an authority in a Secret, or files.
+//! The xDS server's side of mTLS, with a CA from a Secret or certificates from files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,21 +17,21 @@ use tokio::time::sleep;
 use crate::Failure;
 use crate::mtls;
 
-/// How often it is looked whether something has to be renewed.
+/// How often the CA and the server certificate are checked for renewal.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// What is trusted at present, and shown. Nothing while that is not known.
+/// The current TLS state; `None` until it is loaded.
 pub(super) type Trust = watch::Receiver<Option<Arc<Trusted>>>;
 
-/// What is trusted and shown.
+/// The CA and the server's TLS configuration.
 pub(super) struct Trusted {
-    /// Who signs for proxies; nobody where files say all.
+    /// The CA that issues proxy certificates; `None` if certificates come from files.
     pub(super) authority: Option<Authority>,
-    /// How connections are taken.
+    /// The TLS configuration for incoming connections.
     pub(super) server: Arc<ServerConfig>,
 }
 
-/// A certificate speaks for the proxies of its fleet, and for no other.
+/// A client certificate authorizes the proxies of its own fleet only.
 pub(super) fn authoriser() -> Authoriser {
     Arc::new(|peer, node| match peer {
         Peer::Local => false,
@@ -41,11 +41,11 @@ pub(super) fn authoriser() -> Authoriser {
     })
 }
 
-/// The authority of a Secret. Who leads makes it where there is none, and renews it.
+/// Watches the CA's Secret. The leader creates the CA if it is missing, and rotates it.
 pub(super) struct Keeper {
     secret: ManagedSecret,
     leading: watch::Receiver<bool>,
-    /// How long a new key is trusted before anything is signed with it.
+    /// How long a new CA is trusted before it signs certificates.
     overlap: Duration,
     known: Option<Authority>,
     own: Option<Issued>,
@@ -53,7 +53,7 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Keeps it on the current runtime, until nobody wants to know.
+    /// Spawns the task on the current runtime. It ends when all receivers are dropped.
     pub(super) fn start(secret: ManagedSecret, leading: watch::Receiver<bool>, overlap: Duration) -> Trust {
         let (told, trust) = watch::channel(None);
         let keeper = Self { secret, leading, overlap, known: None, own: None, told };
@@ -79,7 +79,7 @@ impl Keeper {
         }
     }
 
-    /// Takes what the Secret holds, and has it hold what it should.
+    /// Loads the Secret's content. The leader also creates or rotates the CA.
     async fn step(&mut self, held: Option<&ObservedSecret>) -> Result<(), String> {
         let now = SystemTime::now();
         let words = |error: AuthorityError| error.to_string();
@@ -124,7 +124,7 @@ impl Keeper {
     }
 }
 
-/// Follows `ca.crt`, `tls.crt` and `tls.key` of a folder.
+/// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory.
 pub(super) fn follow_files(folder: &Path) -> Result<Trust, Failure> {
     let trusted = |own: &Issued| Ok(Trusted { authority: None, server: server(own)? });
     let read = mtls::read(folder).and_then(|own| Ok((trusted(&own)?, own)));
@@ -139,7 +139,7 @@ pub(super) fn follow_files(folder: &Path) -> Result<Trust, Failure> {
     Ok(trust)
 }
 
-/// Takes connections of whoever an authority vouches for.
+/// A server configuration that requires a client certificate from a trusted CA.
 fn server(own: &Issued) -> Result<Arc<ServerConfig>, String> {
     let verifier = WebPkiClientVerifier::builder(Arc::new(mtls::roots(own)?)).build();
     let verifier = verifier.map_err(|error| format!("ca.crt: {error}"))?;

@@ -1,4 +1,4 @@
-//! What makes resources of models, for the proxies of either engine.
+//! Translates a model to xDS resources for either engine.
 
 use std::sync::Arc;
 
@@ -6,23 +6,23 @@ use portcullis_model::Model;
 use portcullis_xds::native::NativeTranslator;
 use portcullis_xds::{RuleOverLimit, Settings, Snapshot, Translator, rules_over_limit};
 
-/// For which proxies resources are made.
+/// The proxy that fleets run.
 #[derive(Clone, Debug)]
 pub enum Translation {
-    /// Envoys, which are told this.
+    /// Envoy, with these xDS settings.
     Envoy(Settings),
-    /// Our own, which take the model itself.
+    /// The native proxy, which receives the model itself.
     Native,
 }
 
-/// What makes the resources of one fleet.
+/// The translator of one fleet.
 pub(super) enum Translating {
     Envoy(Box<Translator>),
     Native(Box<NativeTranslator>),
 }
 
 impl Translation {
-    /// What Envoys are told.
+    /// The xDS settings for Envoys.
     pub(super) fn settings(&self) -> Settings {
         match self {
             Self::Envoy(settings) => settings.clone(),
@@ -30,7 +30,7 @@ impl Translation {
         }
     }
 
-    /// Begins with a fleet.
+    /// Creates the translator for a new fleet.
     pub(super) fn begin(&self) -> Translating {
         match self {
             Self::Envoy(settings) => Translating::Envoy(Box::new(Translator::new(settings.clone()))),
@@ -40,7 +40,7 @@ impl Translation {
 }
 
 impl Translating {
-    /// The rules of a model that its proxies cannot be given.
+    /// The rules of a model that exceed the engine's limits.
     pub(super) fn over_limit(&self, model: &Model) -> Vec<RuleOverLimit> {
         match self {
             Self::Envoy(_) => rules_over_limit(model),
@@ -48,7 +48,7 @@ impl Translating {
         }
     }
 
-    /// The resources of the newest model.
+    /// The resources for the latest model.
     pub(super) fn update(&mut self, model: &Arc<Model>) -> Snapshot {
         match self {
             Self::Envoy(translator) => translator.update(model).clone(),

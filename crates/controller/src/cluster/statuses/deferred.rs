@@ -1,11 +1,11 @@
-//! [`Unsure`]: statuses that are kept back, and until when.
+//! Statuses whose write is deferred, with their deadlines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::ObjectKey;
 use tokio::time::Instant;
 
-/// Objects of whom it is not known yet whether they are served.
+/// The objects for which the proxy has not reported yet.
 #[derive(Debug, Default)]
 pub(super) struct Unsure {
     waits: BTreeMap<ObjectKey, Wait>,
@@ -14,29 +14,29 @@ pub(super) struct Unsure {
 #[derive(Debug)]
 struct Wait {
     until: Instant,
-    /// What is known was said though it is not all: from then on every change is said at once.
+    /// The deadline passed and the incomplete status was written. Further changes are written at once.
     is_over: bool,
 }
 
 impl Unsure {
-    /// Whether the status of an object is kept back now; `until` is for how long, where that begins.
+    /// Whether to defer an object's status now. `until` is the deadline if this starts a new deferral.
     pub(super) fn keeps_back(&mut self, object: &ObjectKey, now: Instant, until: Instant) -> bool {
         let wait = self.waits.entry(object.clone()).or_insert(Wait { until, is_over: false });
         wait.is_over |= wait.until <= now;
         !wait.is_over
     }
 
-    /// It is known of an object.
+    /// Ends an object's deferral, because the proxy has reported.
     pub(super) fn settle(&mut self, object: &ObjectKey) {
         self.waits.remove(object);
     }
 
-    /// When the next wait ends, or has ended without a word.
+    /// The earliest deadline that has not been handled. It may be in the past.
     pub(super) fn next(&self) -> Option<Instant> {
         self.waits.values().filter(|wait| !wait.is_over).map(|wait| wait.until).min()
     }
 
-    /// Those whose wait has ended by now without a word.
+    /// The objects whose deadline has passed and has not been handled.
     pub(super) fn overdue(&self, now: Instant) -> BTreeSet<ObjectKey> {
         let overdue = self.waits.iter().filter(|(_, wait)| !wait.is_over && wait.until <= now);
         overdue.map(|(object, _)| object.clone()).collect()
@@ -55,9 +55,9 @@ mod tests {
         ObjectKey::new(Kind::Gateway, "default", name)
     }
 
-    /// Whoever is busy when a wait ends finds it later: nobody is kept back for good.
+    /// A deadline that passes while the loop is busy is found later, so no status is deferred forever.
     #[test]
-    fn a_wait_that_has_ended_is_overdue_until_something_was_said() {
+    fn an_expired_deferral_stays_overdue_until_it_is_handled() {
         let (mut unsure, start) = (Unsure::default(), Instant::now());
         let [soon, late] = [1, 2].map(|seconds| start + Duration::from_secs(seconds));
         assert!(unsure.keeps_back(&key("a"), start, soon));

@@ -24,7 +24,7 @@ fn slice(of: &str, addresses: &[&str]) -> Change {
     }))
 }
 
-/// Applies changes, then what the stand-ins make of them; gives the names of Services that have one.
+/// Applies changes and syncs the echo backends. Returns the names of the Services that have one.
 async fn after(store: &mut Store, stand_ins: &mut StandIns, changes: Vec<Change>) -> Vec<String> {
     let set = store.apply(changes);
     assert!(StandIns::concerns(&set));
@@ -35,7 +35,7 @@ async fn after(store: &mut Store, stand_ins: &mut StandIns, changes: Vec<Change>
 }
 
 #[test]
-fn a_stand_in_is_there_exactly_while_a_service_has_no_endpoints() {
+fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
         let mut stand_ins = StandIns::on(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
@@ -50,7 +50,7 @@ fn a_stand_in_is_there_exactly_while_a_service_has_no_endpoints() {
 }
 
 #[test]
-fn each_port_has_its_own_and_external_names_have_none() {
+fn each_port_gets_a_server_and_external_name_services_get_none() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
         let mut stand_ins = StandIns::on(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));

@@ -7,7 +7,7 @@ use super::*;
 
 static PARENT: Rule = Rule { code: "PC0404", severity: Severity::Warning, summary: "", hint: "" };
 
-/// What a log is written to.
+/// Captures log output.
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
 
@@ -21,7 +21,7 @@ impl io::Write for Lines {
     }
 }
 
-/// The lines that are logged meanwhile.
+/// The lines that `log_change` logs.
 fn logged(tell: impl FnOnce(&mut News)) -> Vec<String> {
     let lines = Lines::default();
     let writer = lines.clone();
@@ -52,7 +52,7 @@ fn flip(part: &str, status: &str, reason: &str, message: &str) -> Flip {
 }
 
 #[test]
-fn of_many_lines_of_a_sort_the_first_are_logged_and_the_rest_counted() {
+fn lines_beyond_the_cap_are_only_counted() {
     let lines = logged(|news| {
         for number in 0..3000 {
             let finding = Diagnostic::new(&PARENT, FieldPath::ROOT, "parent Gateway x does not exist");
@@ -65,7 +65,7 @@ fn of_many_lines_of_a_sort_the_first_are_logged_and_the_rest_counted() {
 }
 
 #[test]
-fn a_finding_that_is_gone_is_said_to_be_gone() {
+fn a_resolved_diagnostic_is_logged() {
     let finding = Diagnostic::new(&PARENT, FieldPath::ROOT, "parent Gateway x does not exist");
     assert_eq!(
         logged(|news| news.recovery(&route("r"), &finding)),
@@ -73,9 +73,9 @@ fn a_finding_that_is_gone_is_said_to_be_gone() {
     );
 }
 
-/// A port that cannot be bound is one cause, however many conditions it turns.
+/// A port that cannot be bound is one cause, however many conditions it changes.
 #[test]
-fn what_the_log_has_already_and_what_sums_it_up_are_not_logged_again() {
+fn known_messages_and_summary_conditions_are_not_logged() {
     let flips = [
         flip("http", "False", "PortUnavailable", "cannot listen on 0.0.0.0:80: in use"),
         flip("https", "False", "InvalidCertificateRef", "Secret default/cert does not exist"),
@@ -95,7 +95,7 @@ fn what_the_log_has_already_and_what_sums_it_up_are_not_logged_again() {
 }
 
 #[test]
-fn a_reload_is_told_by_counts_and_the_first_names() {
+fn a_reload_summary_has_counts_and_the_first_names() {
     let service = |name: &str| {
         format!(
             "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\nspec: {{ports: [{{port: 80}}]}}\n---\n"

@@ -1,11 +1,12 @@
-//! Samples of listeners below HTTP.
+//! Sample commands for TCP, TLS and UDP listeners.
 
 use portcullis_controller::reachable;
 use portcullis_model::{BindAddress, HostPattern, L4Route, Listener, ListenerProtocol};
 
 use super::Sample;
 
-/// A sample for each hostname that a route of the listener adds, the oldest route first; one where there are none.
+/// One sample per distinct hostname of the listener's routes, oldest route first. A route without hostnames counts
+/// as one.
 pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> Vec<Sample> {
     let mut routes: Vec<&L4Route> = listener.protocol.l4_routes().iter().map(|route| &**route).collect();
     routes.sort_by(|one, other| one.seniority(other));

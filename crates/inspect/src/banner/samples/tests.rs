@@ -78,7 +78,7 @@ fn commands(model: &Model) -> Vec<String> {
 const EVERYWHERE: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 
 #[test]
-fn a_sample_asks_for_all_that_the_rule_asks_for() {
+fn a_sample_satisfies_every_condition_of_the_match() {
     let wanted = Match {
         path: PathMatch::Exact("/a".into()),
         method: Some("POST".into()),
@@ -114,7 +114,7 @@ fn names_that_curl_knows_need_no_resolving() {
 }
 
 #[test]
-fn it_says_where_a_request_leads() {
+fn a_sample_shows_its_backends_or_local_reply() {
     let redirect = Redirect { scheme: None, hostname: None, port: None, path: None, status: 301 };
     let failure =
         Failure { status: 500, reason: FailureReason::RuleInvalid, message: "no such filter".into() };
@@ -138,7 +138,7 @@ fn it_says_where_a_request_leads() {
 }
 
 #[test]
-fn a_rule_that_only_expressions_describe_has_no_sample() {
+fn a_regex_rule_has_no_sample() {
     let wanted = Match { path: PathMatch::Regex(Pattern::new("/a+").unwrap()), ..any() };
     let rules = vec![rule(0, vec![wanted], forward(vec![backend("a", 1)]))];
     let listener = listener("", ListenerProtocol::Http, &[""], rules);

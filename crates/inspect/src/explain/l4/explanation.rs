@@ -1,4 +1,4 @@
-//! What is answered; its JSON form is what programs read, so its fields keep their names.
+//! The explanation of a connection or datagram. Its JSON keys and values are a stable interface.
 
 use portcullis_model::Listener;
 use serde::Serialize;
@@ -7,19 +7,19 @@ use super::Question;
 use crate::explain::explanation::{EndpointView, ListenerView, Object, Outcome, Refused, Rival, Tls};
 use crate::offline::UnservedRoute;
 
-/// What becomes of a connection or datagram, and why. Fields that do not apply are absent.
+/// What happens to a connection or datagram, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::explain) struct Answer {
     pub(super) outcome: Outcome,
-    /// The reason code that access log and metrics have, where nothing is passed on.
+    /// If nothing is forwarded: the reason code, as in access logs and metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reason: Option<&'static str>,
-    /// The reason, to a person.
+    /// The reason as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message: Option<String>,
     pub(super) connection: Asked,
-    /// The address and port whose listeners were asked, before any port offset.
+    /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) address: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,7 +30,7 @@ pub(in crate::explain) struct Answer {
     pub(super) gateway: Option<Object>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) listener: Option<ListenerView>,
-    /// The port's other listeners that take the server name, and why they lost.
+    /// The port's other listeners that match the SNI, and why they lost.
     pub(super) rival_listeners: Vec<Rival>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) route: Option<Object>,
@@ -51,7 +51,7 @@ pub(super) struct Asked {
     pub(super) port: u16,
 }
 
-/// Who ends TLS.
+/// Where TLS is terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum TlsMode {
     /// The listener.
@@ -67,17 +67,17 @@ pub(super) struct BackendView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) port: Option<u16>,
     pub(super) weight: u32,
-    /// Of the connections or flows, in percent.
+    /// Its percentage of the connections or flows.
     pub(super) share: f64,
     pub(super) endpoints: Vec<EndpointView>,
-    /// Where its share is closed or dropped.
+    /// Set if its share is closed or dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) reason: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message: Option<String>,
 }
 
-/// A route that did not take it, and why.
+/// A route that lost, and why.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Loser {
     pub(super) route: Object,

@@ -1,4 +1,4 @@
-//! What is asked: a connection or a datagram as a client would begin with it.
+//! The connection or datagram to explain.
 
 use std::net::IpAddr;
 
@@ -7,14 +7,14 @@ use portcullis_routing::Authority;
 
 use crate::explain::query::QuestionError;
 
-/// How a client begins.
+/// What the client sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scheme {
-    /// With a TLS handshake.
+    /// A TLS handshake.
     Tls,
-    /// With anything, over TCP.
+    /// Any TCP data.
     Tcp,
-    /// With a datagram.
+    /// A UDP datagram.
     Udp,
 }
 
@@ -48,21 +48,21 @@ impl Scheme {
     }
 }
 
-/// A connection or a datagram as a client would begin with it.
+/// A TCP or TLS connection, or a UDP datagram, as a client would start it.
 #[derive(Clone, Debug)]
 pub struct Question {
     pub(super) scheme: Scheme,
-    /// Whom the client connects to, and over TLS names in its handshake; in canonical form.
+    /// The host that the client connects to, and its SNI; in canonical form.
     pub(in crate::explain) host: String,
     pub(super) port: u16,
-    /// What the engine adds to every listener's port.
+    /// The offset that the engine adds to every listener port.
     pub(super) port_offset: u16,
-    /// Where the proxy stands that is asked.
+    /// The proxy's node and zone.
     pub(super) locality: Locality,
 }
 
 impl Question {
-    /// The question of a URL `tls://HOST[:PORT]`, `tcp://HOST:PORT` or `udp://HOST:PORT`; none for other schemes.
+    /// Parses `tls://HOST[:PORT]`, `tcp://HOST:PORT` or `udp://HOST:PORT`. Returns `None` for other schemes.
     pub fn parse(url: &str) -> Option<Result<Question, QuestionError>> {
         let (scheme, rest) = url.split_once("://")?;
         Some(Question::new(Scheme::parse(scheme)?, rest.strip_suffix('/').unwrap_or(rest)))
@@ -87,28 +87,28 @@ impl Question {
         })
     }
 
-    /// The same to an engine that adds this to every listener's port, and stands there.
+    /// Sets the proxy's port offset and locality.
     #[must_use]
     pub fn at(self, port_offset: u16, locality: Locality) -> Question {
         Question { port_offset, locality, ..self }
     }
 
-    /// What carries it.
+    /// `TCP` or `UDP`.
     pub(in crate::explain) fn transport_name(&self) -> &'static str {
         self.scheme.transport_name()
     }
 
-    /// The port that a listener has which the client reaches, if some may.
+    /// The listener port that the client reaches, after removing the offset.
     pub(in crate::explain) fn listener_port(&self) -> Option<u16> {
         self.port.checked_sub(self.port_offset)
     }
 
-    /// The name that a TLS handshake carries: addresses are none (RFC 6066 §3).
+    /// The SNI. An IP address is never sent as one (RFC 6066 §3).
     pub(super) fn server_name(&self) -> Option<&str> {
         (self.scheme == Scheme::Tls && self.server_address().is_none()).then_some(self.host.as_str())
     }
 
-    /// The address that the URL names instead of a host.
+    /// The URL's host, if it is an IP address.
     pub(super) fn server_address(&self) -> Option<IpAddr> {
         self.host.trim_start_matches('[').trim_end_matches(']').parse().ok()
     }

@@ -1,4 +1,4 @@
-//! Answers about resolved resources.
+//! Tests of L4 explanations, on resolved manifests.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use super::{Question, explain, text};
 use crate::explain::query::QuestionError;
 use crate::render::Paint;
 
-/// A port with both modes of TLS, one of TCP, one of UDP, and one of HTTP.
+/// A TLS, a TCP, a UDP and an HTTP port.
 const RESOURCES: &str = r#"
 kind: GatewayClass
 apiVersion: gateway.networking.k8s.io/v1
@@ -92,7 +92,7 @@ fn met(url: &str) -> [String; 4] {
 }
 
 #[test]
-fn a_server_name_chooses_listener_and_route() {
+fn the_sni_selects_listener_and_route() {
     assert_eq!(met("tls://two.test"), ["forward", "-", "wide", "any"]);
     assert_eq!(met("tls://one.test:443/"), ["reject", "zero_weight", "wide", "one"]);
     assert_eq!(met("tls://x.deep.test"), ["reject", "no_rule", "deep", "-"]);
@@ -101,7 +101,7 @@ fn a_server_name_chooses_listener_and_route() {
 }
 
 #[test]
-fn without_server_names_the_oldest_route_serves() {
+fn without_sni_the_oldest_route_wins() {
     assert_eq!(met("tcp://db.test:5432"), ["forward", "-", "tcp", "old"]);
     assert_eq!(met("tls://db.test:5432"), ["forward", "-", "tcp", "old"]);
     assert_eq!(met("udp://dns.test:53"), ["forward", "-", "udp", "names"]);
@@ -127,7 +127,7 @@ not taken  TCPRoute default/young: it is younger, or comes later by its name, an
 }
 
 #[test]
-fn what_is_no_connection_is_refused() {
+fn invalid_urls_are_rejected() {
     let refused = |url: &str| Question::parse(url).unwrap().unwrap_err();
     for url in ["tls://", "tcp://a", "udp://a/x:1", "tls://u@a"] {
         assert!(matches!(refused(url), QuestionError::Host(_)), "{url}");

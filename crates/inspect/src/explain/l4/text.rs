@@ -1,11 +1,11 @@
-//! An answer as a person reads it.
+//! The text form of an L4 explanation.
 
 use super::explanation::{Answer, BackendView, TlsMode};
 use crate::explain::explanation::Outcome;
 use crate::explain::text::{Page, object, tls, use_of};
 use crate::render::Paint;
 
-/// An answer in lines of text.
+/// Renders an explanation as lines of text.
 pub(in crate::explain) fn text(answer: &Answer, paint: Paint) -> String {
     let mut page = Page::new(paint);
     let asked = &answer.connection;

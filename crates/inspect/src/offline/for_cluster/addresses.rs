@@ -1,4 +1,4 @@
-//! The addresses that a cluster is assumed to give: those that a Gateway asks for, and one more.
+//! The addresses that a cluster is assumed to assign: those that a Gateway requests, plus one.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -7,7 +7,7 @@ use portcullis_api::gateway::{AddressType, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{Change, PublishedAddress, Report, Store};
 
-/// From TEST-NET-1 (RFC 5737). Fleets have networks of their own, so all can have the same.
+/// From TEST-NET-1 (RFC 5737). Each fleet has its own network namespace, so all can share it.
 const ASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 const ASSIGNED_NAME: &str = "gateway.invalid";
 
@@ -24,7 +24,7 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
             PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into())
         });
         let published: Vec<_> = ips.iter().copied().map(PublishedAddress::Ip).chain(names).collect();
-        // The fleet is the class's where that merges its Gateways.
+        // With mergeGateways, the fleet belongs to the class.
         let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
         for fleet in [object.key(), class] {
             fleets.entry(fleet).or_default().extend(published.iter().cloned());

@@ -11,17 +11,17 @@ use serde_json::{Value, json};
 use crate::lint::{EXTERNAL_OBJECT, OBJECT_PROBABLY_MISSING};
 use crate::offline::references::{json, target};
 
-/// Objects of a namespace that are compared with a missing name at most, so that the cost stays linear.
+/// The most objects in a namespace that are compared with a missing name, to keep the cost linear.
 const COMPARED: usize = 200;
 
-/// The absent objects, with what refers to them.
+/// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
 struct Uses {
     /// The first reference.
     referrer: ObjectKey,
     path: FieldPath,
-    /// The ports and port names that references name, for a Service.
+    /// For a Service: the port numbers and names that the references use.
     ports: BTreeSet<u64>,
     sections: BTreeSet<String>,
 }
@@ -58,12 +58,12 @@ impl External {
         self.0.contains_key(key)
     }
 
-    /// Whether the reference that a finding is about leads to an absent object.
+    /// Whether the reference that a diagnostic is about points to a missing object.
     pub(super) fn is_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
         target(store, finding).is_some_and(|target| self.contains(&target))
     }
 
-    /// Whether a finding about a policy names an absent target. Its path does not tell which of the targets is meant.
+    /// Whether a policy's diagnostic names a missing target. Its field path does not identify the target.
     pub(super) fn is_policy_target_of(&self, finding: &Diagnostic, store: &Store) -> bool {
         let Some(policy) = finding.object.as_ref().and_then(|policy| store.get(policy)) else { return false };
         let mut is_named = false;
@@ -74,7 +74,7 @@ impl External {
         is_named
     }
 
-    /// One finding for each absent object, at the first reference. Objects that were rejected have their own.
+    /// One diagnostic per missing object, at its first reference. Rejected objects already have their own.
     pub(super) fn findings(&self, store: &Store, rejections: &[Diagnostic]) -> Vec<Diagnostic> {
         let errors = rejections.iter().filter(|finding| finding.is_error());
         let rejected: BTreeSet<&ObjectKey> = errors.filter_map(|finding| finding.object.as_ref()).collect();
@@ -84,7 +84,8 @@ impl External {
             .collect()
     }
 
-    /// Valid objects in place of the absent ones. Gateways and ListenerSets have none: their listeners cannot be guessed.
+    /// Valid placeholders for the missing objects. Gateways and ListenerSets get none, since their listeners cannot
+    /// be guessed.
     pub(super) fn placeholders(&self) -> Result<Vec<Object>, rcgen::Error> {
         let generated = rcgen::generate_simple_self_signed([])?;
         let (certificate, private_key) = (generated.cert.pem(), generated.signing_key.serialize_pem());
@@ -141,7 +142,7 @@ impl Uses {
     }
 }
 
-/// A Secret or ConfigMap without content, as is written for a controller to fill.
+/// An empty Secret or ConfigMap, which a controller is expected to fill in.
 fn is_filled_in_later(object: &Object) -> bool {
     match object {
         Object::Secret(secret) => secret.data.keys().all(|key| secret.get(key).is_none_or(<[u8]>::is_empty)),
@@ -153,7 +154,7 @@ fn is_filled_in_later(object: &Object) -> bool {
     }
 }
 
-/// Collects the references to an object below a value. They have their kind written out, since defaults are set.
+/// Collects the references to `target` in a value. Defaults have been applied, so each has its kind.
 fn find_references<'a>(
     value: &'a Value,
     path: &FieldPath,
@@ -174,7 +175,7 @@ fn find_references<'a>(
     }
 }
 
-/// A note, or a warning where a name is one character off or the kind is one that nothing generates.
+/// A note, or a warning if an existing name differs by one character or the kind is never generated.
 fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
     if store.get(key).is_some() {
         return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));

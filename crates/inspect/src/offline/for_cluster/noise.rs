@@ -11,7 +11,8 @@ use crate::lint::NO_ENDPOINTS;
 const RENAMED_NAMESPACE: &str = "_";
 
 pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
-    // Another controller may serve an Ingress, endpoints come by themselves, and the deployment tool decrypts Secrets.
+    // Another controller may serve an Ingress, Kubernetes creates endpoints, and the deployment tool decrypts
+    // Secrets.
     if [&INGRESS_NOT_READ, &NO_ENDPOINTS, &ENCRYPTED_SECRET].contains(&finding.rule) {
         return true;
     }
@@ -34,7 +35,8 @@ fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
     })
 }
 
-/// Rewords what is said about unrendered files: a kustomization's namespace is applied, and a command keeps the option.
+/// Adapts diagnostics about unrendered files: a kustomization's namespace is applied here, and suggested commands
+/// keep `--for cluster`.
 pub(super) fn reworded(mut finding: Diagnostic) -> Diagnostic {
     if finding.rule == &KUSTOMIZATION && finding.omitted == 0 {
         finding.message = "a kustomization that has not been built: only its namespace is applied".to_owned();

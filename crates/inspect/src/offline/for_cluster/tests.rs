@@ -1,7 +1,7 @@
 use super::*;
 use crate::lint::lint;
 
-/// Every finding but notes of lint, in one line each.
+/// All diagnostics except notes about unused listeners, one line each.
 fn check(documents: &[&str]) -> Vec<String> {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
     let with_version = |document: &&str| match document.contains("apiVersion") {
@@ -47,7 +47,7 @@ fn merged_gateways_still_conflict() {
 }
 
 #[test]
-fn what_something_else_creates_is_one_note_each() {
+fn each_external_object_is_one_note() {
     let gateway = "kind: Gateway, metadata: {name: web}, spec: {gatewayClassName: c, \
         tls: {frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}}}, \
         listeners: [{name: https, protocol: HTTPS, port: 443, hostname: a.test, tls: {certificateRefs: [{name: site}], \

@@ -30,7 +30,7 @@ kind: Secret
 metadata: {name: cert}
 ";
 
-/// What is said of the text after a replacement: code, message and hint of each finding of one code.
+/// The message and hint of each diagnostic with this code, after replacing `from` with `to` in the manifests.
 fn said(code: &str, from: &str, to: &str) -> Vec<String> {
     let written = sample::gateway(LISTENERS) + OBJECTS;
     let text = written.replacen(from, to, 1);
@@ -42,14 +42,14 @@ fn said(code: &str, from: &str, to: &str) -> Vec<String> {
 }
 
 #[test]
-fn every_code_is_one_of_resolution() {
+fn every_code_exists_in_resolve() {
     for (code, _) in OF_REFERENCES {
         assert!(CAUSES.iter().any(|cause| cause.rule.code == code), "{code}");
     }
 }
 
 #[test]
-fn a_missing_target_says_what_may_have_been_meant() {
+fn a_missing_target_gets_a_suggestion() {
     assert_eq!(
         said("PC0303", "gatewayClassName: portcullis", "gatewayClassName: portculis"),
         ["GatewayClass portculis does not exist or belongs to another controller; did you mean portcullis?"]
@@ -72,9 +72,9 @@ fn a_missing_target_says_what_may_have_been_meant() {
     );
 }
 
-/// Nothing is guessed where nothing is near.
+/// Nothing is suggested if no name is similar.
 #[test]
-fn a_name_that_is_far_from_all_keeps_the_hint_of_its_rule() {
+fn without_a_similar_name_the_default_hint_is_kept() {
     assert_eq!(
         said("PC0501", "[{name: shop, port: 80}]", "[{name: inventory, port: 80}]"),
         ["Service default/inventory does not exist; create the Service, or correct the backendRef's name, \
@@ -83,7 +83,7 @@ fn a_name_that_is_far_from_all_keeps_the_hint_of_its_rule() {
 }
 
 #[test]
-fn a_part_that_is_missing_says_which_there_are() {
+fn a_missing_listener_or_port_lists_the_existing_ones() {
     assert_eq!(
         said("PC0401", "sectionName: http}", "sectionName: htp}"),
         [
@@ -102,9 +102,9 @@ fn a_part_that_is_missing_says_which_there_are() {
     );
 }
 
-/// What is there and refused does not lack: the place where it is refused is what helps.
+/// A rejected object is not missing, and its own error is what needs fixing.
 #[test]
-fn a_refused_target_is_said_to_be_refused_and_where() {
+fn a_rejected_target_points_to_its_error() {
     assert_eq!(
         said("PC0501", "{ports: [{port: 80, name: a}, {port: 81, name: b}]}", "{ports: [{port: '80'}]}"),
         ["Service/default/shop was refused, see FILE:25; correct what is wrong there"]

@@ -1,4 +1,4 @@
-//! The reference of commands, as `--help` has them.
+//! The command reference, from `--help`.
 
 use std::fmt::Write;
 

@@ -1,11 +1,11 @@
-//! The reference of diagnostics.
+//! The diagnostics reference.
 
 use std::fmt::Write;
 
 use portcullis_api::Rule;
 use portcullis_inspect::rules;
 
-/// What the codes of a group are about: their first two digits.
+/// The title of each group of codes, by its first two digits.
 const GROUPS: [(&str, &str); 8] = [
     ("PC01", "Files and YAML"),
     ("PC02", "Admission: what an API server would refuse"),
@@ -41,7 +41,7 @@ pub(super) fn page() -> String {
     page
 }
 
-/// Text as a cell of a table holds it.
+/// Escapes text for a table cell.
 fn cell(text: &str) -> String {
     text.replace('|', "\\|")
 }

@@ -1,4 +1,4 @@
-//! The reference of limits.
+//! The limits reference.
 
 mod input;
 
@@ -51,7 +51,7 @@ fn output() -> String {
     )
 }
 
-/// The fixed limits that hold with Envoy alone.
+/// The fixed limits that apply only to Envoy.
 fn envoy() -> String {
     format!(
         "\n## With Envoy\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\

@@ -81,7 +81,7 @@ fn told(changes: &[Change]) -> Vec<String> {
 
 const NOTHING: [&str; 0] = [];
 
-/// A new Gateway waits for its Envoys, and is bound when one of them has its listener.
+/// A new Gateway waits for its Envoys, and is bound when one of them ACKs its listener.
 #[test]
 fn a_listener_is_bound_when_an_envoy_has_it() {
     let mut rig = rig();
@@ -93,9 +93,9 @@ fn a_listener_is_bound_when_an_envoy_has_it() {
     assert_eq!(rig.settle("two", 1), ["bound"]);
 }
 
-/// While a change is on its way, what was there serves on; it is another thing that an Envoy refuses it.
+/// The previous version keeps serving during an update. A NACK of the update is reported separately.
 #[test]
-fn a_change_on_its_way_unbinds_nothing() {
+fn a_pending_update_keeps_the_listener_bound() {
     let mut rig = rig();
     rig.publish(1, "a");
     rig.connect("one");
@@ -106,9 +106,9 @@ fn a_change_on_its_way_unbinds_nothing() {
     assert_eq!(rig.apply("one", "c"), NOTHING);
 }
 
-/// A listener that an Envoy never had and refuses is not bound, though another has it.
+/// A listener is not bound if an Envoy rejects it and has no earlier version, even if another Envoy has it.
 #[test]
-fn who_refuses_from_the_beginning_is_heard() {
+fn a_nack_of_the_first_version_is_reported() {
     let mut rig = rig();
     rig.publish(1, "a");
     rig.connect("one");
@@ -120,9 +120,10 @@ fn who_refuses_from_the_beginning_is_heard() {
     assert_eq!(rig.apply("two", "a"), ["bound"]);
 }
 
-/// An Envoy that comes back to another controller has all and applies nothing; until it has come nobody is told absent.
+/// An Envoy that reconnects to another controller is already in sync and ACKs nothing. It is not reported absent
+/// meanwhile.
 #[test]
-fn who_comes_back_in_time_was_never_away() {
+fn a_proxy_that_reconnects_in_time_is_never_absent() {
     let mut rig = rig();
     rig.now -= ABSENCE;
     assert_eq!(rig.connect("one"), NOTHING);
@@ -137,9 +138,9 @@ fn who_comes_back_in_time_was_never_away() {
     assert_eq!(rig.heard.next(), None);
 }
 
-/// Envoys of a fleet that is gone are known when it is there again.
+/// The Envoys of a withdrawn fleet are still known when it is published again.
 #[test]
-fn a_fleet_may_come_again() {
+fn a_withdrawn_fleet_can_be_published_again() {
     let mut rig = rig();
     rig.publish(1, "a");
     rig.connect("one");
@@ -148,9 +149,9 @@ fn a_fleet_may_come_again() {
     assert_eq!(rig.publish(2, "a"), ["bound"]);
 }
 
-/// Pods that are ready have what they should, be it from another controller; those that are not say what they wait for.
+/// Ready pods have their configuration, possibly from another controller. Others report what they are waiting for.
 #[test]
-fn pods_that_are_ready_are_somebodys() {
+fn ready_pods_count_as_bound_without_a_connection() {
     let mut rig = rig();
     let see = |rig: &mut Rig, awaits: Option<&str>| {
         told(&rig.heard.see("edge/web", awaits.map(Arc::from).as_ref(), rig.now))

@@ -1,5 +1,5 @@
-//! What EnvoyProxies say of telemetry: the Envoys of a fleet are told what that of `run --envoy` is, and what they know from
-//! their start on comes with new pods.
+//! EnvoyProxy telemetry: a fleet's Envoys get the same configuration as the one of `run --envoy`, and a bootstrap
+//! change rolls the pods.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::*;
 use crate::envoy::bootstrap;
 
-/// A Gateway all of whose telemetry an EnvoyProxy chooses.
+/// A Gateway whose telemetry is entirely set by an EnvoyProxy.
 const OBJECTS: &str = include_str!("telemetry.yaml");
 
 struct Offline {
@@ -36,7 +36,7 @@ fn gateway() -> ObjectKey {
     ObjectKey::new(Kind::Gateway, "default", "web")
 }
 
-/// The one listener of a model, and its clusters, as Envoys get them.
+/// The xDS form of a model's only listener and of its clusters.
 fn translated(model: Model) -> (Value, Value) {
     let mut translator = Translator::new(Settings::default());
     let snapshot = translator.update(&Arc::new(model)).clone();
@@ -47,7 +47,7 @@ fn translated(model: Model) -> (Value, Value) {
 }
 
 #[test]
-fn the_listeners_of_a_fleet_tell_what_those_of_a_host_tell() {
+fn fleet_and_local_listeners_have_the_same_telemetry() {
     let run = offline(bootstrap::engine(), OBJECTS);
     let fleets = in_fleets(OBJECTS);
     let (host, host_clusters) = translated(Model::clone(&run.resolver.resolved().model));
@@ -83,7 +83,7 @@ fn supplies() -> Supplies {
     }
 }
 
-/// The Deployment of the fleet of these objects, and the bootstrap of its Envoys.
+/// The Deployment and the Envoy bootstrap of the fleet for these objects.
 fn made(objects: &str) -> (Value, Value) {
     let offline = in_fleets(objects);
     let governance = offline.resolver.governance(&offline.store, &gateway()).unwrap();
@@ -107,7 +107,7 @@ fn made(objects: &str) -> (Value, Value) {
     (deployment.unwrap().body, bootstrap)
 }
 
-/// A part of a bootstrap that is of metrics: which there are, how they are told, and where they are sent.
+/// The parts of a bootstrap that concern metrics: selection, exposition and sinks.
 fn of_metrics(bootstrap: &Value) -> [Value; 4] {
     let named = |list: &Value, name: &str| {
         list.as_array().into_iter().flatten().find(|one| one["name"] == name).cloned().unwrap_or_default()
@@ -123,7 +123,7 @@ fn of_metrics(bootstrap: &Value) -> [Value; 4] {
 }
 
 #[test]
-fn the_bootstrap_of_a_fleet_says_of_metrics_what_that_of_a_host_says() {
+fn fleet_and_local_bootstraps_have_the_same_metrics_settings() {
     let run = offline(bootstrap::engine(), OBJECTS);
     let settings = process_settings(&run.store, &bootstrap::engine());
     let collectors = process_metric_collectors(&run.store, &bootstrap::engine());
@@ -139,9 +139,9 @@ fn the_bootstrap_of_a_fleet_says_of_metrics_what_that_of_a_host_says() {
     }
 }
 
-/// What Envoy reads once comes with new pods; what it is told while it runs does not.
+/// A setting in the bootstrap rolls the pods; one delivered over xDS does not.
 #[test]
-fn what_envoys_know_from_their_start_comes_with_new_pods() {
+fn only_bootstrap_changes_roll_the_pods() {
     let digest = |objects: &str| {
         let annotations = made(objects).0["spec"]["template"]["metadata"]["annotations"].clone();
         annotations["portcullis.dev/bootstrap"].as_str().unwrap().to_owned()

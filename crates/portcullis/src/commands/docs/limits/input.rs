@@ -1,4 +1,4 @@
-//! The section on what files and regular expressions may be.
+//! The section on the limits of input files and regular expressions.
 
 use std::fmt::Write;
 
@@ -55,7 +55,7 @@ pub(super) fn section() -> String {
     .concat()
 }
 
-/// What is limited, to how much, and what comes of more.
+/// What is limited, the limit, and what happens beyond it.
 type Row = (&'static str, String, &'static str);
 
 fn of_files() -> [Row; 8] {
