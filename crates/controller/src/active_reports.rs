@@ -6,18 +6,18 @@ use portcullis_store::{Change, Report, ReportKey};
 
 /// The current reports of one source.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct ActiveReports {
     reports: BTreeMap<ReportKey, Report>,
 }
 
-impl Told {
+impl ActiveReports {
     /// The report with this key.
     pub(crate) fn get(&self, key: &ReportKey) -> Option<&Report> {
         self.reports.get(key)
     }
 
     /// Replaces all reports. Returns the differences as store changes.
-    pub(crate) fn renew(&mut self, reports: impl IntoIterator<Item = Report>) -> Vec<Change> {
+    pub(crate) fn replace(&mut self, reports: impl IntoIterator<Item = Report>) -> Vec<Change> {
         let reports: BTreeMap<ReportKey, Report> =
             reports.into_iter().map(|report| (report.key(), report)).collect();
         let gone = self.reports.keys().filter(|key| !reports.contains_key(*key));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use portcullis_cluster::{
     Batch, Candidate, Client, ConnectOptions, Feed, FleetStatus, LeaderElection, ReadProblem,
 };
-use portcullis_files::Sources;
+use portcullis_files::SourceMap;
 use portcullis_model::Locality;
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::Engine;
@@ -20,14 +20,14 @@ use portcullis_store::{Change, ChangeSet, Store};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::Failure;
+use crate::FatalError;
 use crate::envoy::bootstrap;
 use crate::native;
-use crate::reconciler::{Control, DataPlane, Taken};
-use crate::signals::{Signals, Told};
+use crate::reconciler::{ApplyResult, DataPlane, Reconciler};
+use crate::signals::{SignalAction, Signals};
 pub use config::{AddressConfig, FleetConfig, NamespacedName};
-pub use fleets::Translation;
-use fleets::{Fleets, Objects};
+pub use fleets::FleetEngine;
+use fleets::{FleetObjects, Fleets};
 use gateways::Gateways;
 use statuses::Statuses;
 
@@ -46,12 +46,12 @@ pub struct ClusterController {
 ///
 /// # Errors
 /// If there is no usable kubeconfig or ServiceAccount.
-pub async fn connect(access: &ConnectOptions) -> Result<Client, Failure> {
+pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
     portcullis_cluster::connect(access).await.map_err(|error| {
-        let failure = Failure::new(error.to_string());
+        let failure = FatalError::new(error.to_string());
         match access.kubeconfig.is_some() || access.context.is_some() {
-            true => failure.hint("`kubectl config get-contexts` lists what a kubeconfig has"),
-            false => failure.hint("outside of a pod, name the cluster with --kubeconfig or --context"),
+            true => failure.hint("`kubectl config get-contexts` lists the available contexts"),
+            false => failure.hint("outside a pod, select the cluster with --kubeconfig or --context"),
         }
     })
 }
@@ -61,7 +61,7 @@ impl ClusterController {
     ///
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
-    pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), Failure> {
+    pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
         let engine = Engine::native_in_cluster(options.upstreams.clone());
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
@@ -70,14 +70,15 @@ impl ClusterController {
         let election = LeaderElection::start(client.clone(), self.candidate.clone());
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let locating = locate(locality, &client, &proxy);
-        let mut work = Work::new(&self.addresses, false, engine, data_plane, client, election.leading());
+        let mut control_loop =
+            ControlLoop::new(&self.addresses, false, engine, data_plane, client, election.leading());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
-        let ended = work.until_told(&mut engines, &mut signals).await;
+        let ended = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         // Release the lease first, so that another controller can write while this one drains.
         election.end().await;
-        drop((work, locating));
+        drop((control_loop, locating));
         ended?;
-        native::end(&proxy, drain, &mut signals).await;
+        native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
     }
 
@@ -85,7 +86,7 @@ impl ClusterController {
     ///
     /// # Errors
     /// If there is no cluster to connect to, or the xDS server or admin endpoint cannot start.
-    pub async fn run_fleets(&self, config: &FleetConfig, options: ProxyOptions) -> Result<(), Failure> {
+    pub async fn run_fleets(&self, config: &FleetConfig, options: ProxyOptions) -> Result<(), FatalError> {
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
         // This proxy only serves the controller's own health and metrics.
@@ -93,18 +94,21 @@ impl ClusterController {
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, Inherited::default())?;
         let election = LeaderElection::start(client.clone(), self.candidate.clone());
         let engine = match config.engine {
-            Translation::Envoy(_) => bootstrap::judging(Engine::envoy_fleets(config.upstreams.clone())),
-            Translation::Native => Engine::native_fleets(config.upstreams.clone()),
+            FleetEngine::Envoy(_) => {
+                bootstrap::with_validation(Engine::envoy_fleets(config.upstreams.clone()))
+            }
+            FleetEngine::Native => Engine::native_fleets(config.upstreams.clone()),
         };
         let (fleets, changes) = Fleets::new(config.engine.clone());
-        fleets.share_refusals(config, client.clone(), self.candidate.identity.clone(), election.leading());
+        fleets.share_nacks(config, client.clone(), self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();
         let objects = fleets.serve(config, controllers, client.clone(), election.leading()).await?;
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
-        let mut work = Work::new(&self.addresses, true, engine, data_plane, client, election.leading());
-        work.objects = Some(objects);
+        let mut control_loop =
+            ControlLoop::new(&self.addresses, true, engine, data_plane, client, election.leading());
+        control_loop.objects = Some(objects);
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };
-        let ended = work.until_told(&mut engines, &mut signals).await;
+        let ended = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
         election.end().await;
         ended
@@ -136,16 +140,16 @@ enum Engines {
 }
 
 /// A report from the data plane.
-enum Said {
+enum EngineEvent {
     Report(Report),
     Changes(Vec<Change>),
 }
 
 impl Engines {
-    async fn next(&mut self) -> Option<Said> {
+    async fn next(&mut self) -> Option<EngineEvent> {
         match self {
-            Self::Embedded(_, reports) => reports.recv().await.map(Said::Report),
-            Self::Fleets { changes, .. } => changes.recv().await.map(Said::Changes),
+            Self::Embedded(_, reports) => reports.recv().await.map(EngineEvent::Report),
+            Self::Fleets { changes, .. } => changes.recv().await.map(EngineEvent::Changes),
         }
     }
 
@@ -157,35 +161,35 @@ impl Engines {
     }
 
     /// Converts the observed status of a fleet's Kubernetes objects to store changes.
-    fn see(&self, news: &FleetStatus) -> Vec<Change> {
+    fn observe(&self, status: &FleetStatus) -> Vec<Change> {
         match self {
             Self::Embedded(..) => Vec::new(),
-            Self::Fleets { fleets, .. } => fleets.see(news),
+            Self::Fleets { fleets, .. } => fleets.observe(status),
         }
     }
 
     fn reload(&self) {
         match self {
             Self::Embedded(proxy, _) => native::reload(proxy),
-            Self::Fleets { .. } => tracing::info!("resources are watched: nothing to reload"),
+            Self::Fleets { .. } => tracing::info!("nothing to reload: resources are watched"),
         }
     }
 }
 
 /// The event loop, and everything that reacts to a change in the cluster.
-struct Work {
+struct ControlLoop {
     feed: Feed,
-    control: Control,
+    reconciler: Reconciler,
     statuses: Statuses,
     gateways: Gateways,
     /// The Kubernetes objects of fleets, in fleet mode.
-    objects: Option<Objects>,
+    objects: Option<FleetObjects>,
     leading: watch::Receiver<bool>,
     /// Changes buffered until the initial sync is complete; nothing is served or written before that.
-    gathered: Option<Vec<Change>>,
+    buffered: Option<Vec<Change>>,
 }
 
-impl Work {
+impl ControlLoop {
     fn new(
         addresses: &AddressConfig,
         has_fleets: bool,
@@ -195,92 +199,96 @@ impl Work {
         leading: watch::Receiver<bool>,
     ) -> Self {
         let controllers = engine.controllers();
-        let control = Control::new(engine, data_plane, 0, None, Sources::default());
+        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default());
         let feed = Feed::start(client.clone());
-        let absence = if has_fleets { fleets::ABSENCE } else { Duration::ZERO };
+        let absence = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), absence);
         let gateways = Gateways::new(addresses, has_fleets, &controllers, client, leading.clone());
-        Self { feed, control, statuses, gateways, objects: None, leading, gathered: Some(Vec::new()) }
+        Self { feed, reconciler, statuses, gateways, objects: None, leading, buffered: Some(Vec::new()) }
     }
 
-    async fn until_told(&mut self, engines: &mut Engines, signals: &mut Signals) -> Result<(), Failure> {
+    async fn run_until_shutdown(
+        &mut self,
+        engines: &mut Engines,
+        signals: &mut Signals,
+    ) -> Result<(), FatalError> {
         loop {
             tokio::select! {
-                told = signals.next() => match told {
-                    Told::End => return Ok(()),
-                    Told::Reload => engines.reload(),
+                action = signals.next() => match action {
+                    SignalAction::Shutdown => return Ok(()),
+                    SignalAction::Reload => engines.reload(),
                 },
-                Some(said) = engines.next() => match said {
-                    Said::Report(report) => {
-                        let taken = self.control.hear(vec![report]).await?;
-                        self.tell(taken, false);
+                Some(event) = engines.next() => match event {
+                    EngineEvent::Report(report) => {
+                        let result = self.reconciler.apply_bind_reports(vec![report]).await?;
+                        self.publish(result, false);
                     }
-                    Said::Changes(changes) => self.settle(changes, false).await?,
+                    EngineEvent::Changes(changes) => self.reconcile(changes, false).await?,
                 },
                 batch = self.feed.next() => {
-                    let began = batch.synced && self.gathered.is_some();
+                    let began = batch.synced && self.buffered.is_some();
                     self.take(batch).await?;
                     if began {
                         engines.begin();
                     }
                 }
-                overdue = self.statuses.overdue() => self.statuses.want(&self.control, overdue),
+                overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
-                Ok(()) = self.leading.changed() => self.settle(Vec::new(), true).await?,
-                news = news(&mut self.objects) => self.settle(engines.see(&news), false).await?,
+                Ok(()) = self.leading.changed() => self.reconcile(Vec::new(), true).await?,
+                status = next_fleet_status(&mut self.objects) => self.reconcile(engines.observe(&status), false).await?,
                 report = self.gateways.published() => {
-                    self.settle(vec![Change::Report(report)], false).await?;
+                    self.reconcile(vec![Change::Report(report)], false).await?;
                 }
             }
         }
     }
 
-    async fn take(&mut self, batch: Batch) -> Result<(), Failure> {
+    async fn take(&mut self, batch: Batch) -> Result<(), FatalError> {
         batch.problems.iter().for_each(log);
-        let reallot = self.gateways.see(&batch.seen);
-        self.statuses.see(batch.seen);
+        let reallocate = self.gateways.observe(&batch.seen);
+        self.statuses.observe(batch.seen);
         let mut changes = batch.changes;
         if batch.synced
-            && let Some(gathered) = self.gathered.take()
+            && let Some(buffered) = self.buffered.take()
         {
-            tracing::info!("the cluster is read");
-            changes = [self.gateways.beginning(), gathered, changes].concat();
+            tracing::info!("initial cluster sync complete");
+            changes = [self.gateways.initial_reports(), buffered, changes].concat();
         }
-        self.settle(changes, reallot).await
+        self.reconcile(changes, reallocate).await
     }
 
     /// Applies changes and publishes the results. Addresses are allocated in the same step, so that no Gateway is
     /// resolved without the address it is about to get.
-    async fn settle(&mut self, changes: Vec<Change>, anew: bool) -> Result<(), Failure> {
-        if let Some(gathered) = &mut self.gathered {
-            gathered.extend(changes);
+    async fn reconcile(&mut self, changes: Vec<Change>, resync: bool) -> Result<(), FatalError> {
+        if let Some(buffered) = &mut self.buffered {
+            buffered.extend(changes);
             return Ok(());
         }
         let gateways = &mut self.gateways;
-        let allot = |store: &Store, changes: &ChangeSet| gateways.allot(store, changes, anew);
-        let taken = self.control.take_with(changes, allot).await?;
-        self.tell(taken, anew);
+        let allocate = |store: &Store, changes: &ChangeSet| gateways.allocate(store, changes, resync);
+        let result = self.reconciler.apply_with(changes, allocate).await?;
+        self.publish(result, resync);
         Ok(())
     }
 
-    fn tell(&mut self, taken: Taken, anew: bool) {
-        if self.gathered.is_some() {
+    fn publish(&mut self, result: ApplyResult, resync: bool) {
+        if self.buffered.is_some() {
             return;
         }
-        self.statuses.want(&self.control, taken.judged);
-        self.gateways.expose(&self.control, &taken.changes, anew);
+        self.statuses.update_desired(&self.reconciler, result.changed_objects);
+        self.gateways.expose(&self.reconciler, &result.changes, resync);
         if let Some(objects) =
-            self.objects.as_ref().filter(|objects| anew || objects.is_touched_by(&taken.changes))
+            self.objects.as_ref().filter(|objects| resync || objects.is_touched_by(&result.changes))
         {
-            objects.update(&self.control);
+            objects.update(&self.reconciler);
         }
     }
 }
 
 /// The next fleet status. Never completes in embedded mode.
-async fn news(objects: &mut Option<Objects>) -> FleetStatus {
+async fn next_fleet_status(objects: &mut Option<FleetObjects>) -> FleetStatus {
     match objects {
-        Some(objects) => objects.news().await,
+        Some(objects) => objects.status().await,
         None => std::future::pending().await,
     }
 }
@@ -288,7 +296,7 @@ async fn news(objects: &mut Option<Objects>) -> FleetStatus {
 fn log(problem: &ReadProblem) {
     let subject = &problem.subject;
     match &problem.message {
-        Some(message) => tracing::warn!(%subject, "the cluster cannot be read: {message}"),
-        None => tracing::info!(%subject, "the cluster can be read again"),
+        Some(message) => tracing::warn!(%subject, "cannot read the cluster: {message}"),
+        None => tracing::info!(%subject, "cluster reads have recovered"),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// The status of an object, as it would be written to a cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Item {
+pub struct ObjectStatus {
     /// The object.
     pub object: ObjectKey,
     /// Its status.
@@ -20,7 +20,7 @@ pub struct Item {
 
 /// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
 /// `False`.
-pub fn is_good(kind: &str, status: &str) -> bool {
+pub fn is_healthy(kind: &str, status: &str) -> bool {
     let wrong_while_true = matches!(
         kind,
         "Conflicted"
@@ -53,8 +53,8 @@ pub(crate) fn status_json(status: &Status) -> Value {
 }
 
 /// The status of every resolved object as it would be written to a cluster now, ordered by kind, namespace and name.
-pub fn snapshot(resolved: &Resolved) -> Vec<Item> {
-    let (mut statuses, now) = (Statuses::default(), now());
+pub fn snapshot(resolved: &Resolved) -> Vec<ObjectStatus> {
+    let (mut statuses, now) = (ConditionTracker::default(), now());
     for (object, status) in &resolved.statuses {
         statuses.update(object, Some(status_json(status)), &now);
     }
@@ -67,17 +67,17 @@ const PARTS: [(&str, &str); 3] =
 
 /// The latest status of each object.
 #[derive(Debug, Default)]
-pub(crate) struct Statuses {
+pub(crate) struct ConditionTracker {
     /// Packed, because there can be thousands: a listener without a hostname overlaps with every ListenerSet on its
     /// port.
     latest: BTreeMap<ObjectKey, PackedJson>,
     /// The last `True` or `False` of each condition that is now `Unknown`, by object, part and type.
-    definite: BTreeMap<(ObjectKey, String, String), String>,
+    before_unknown: BTreeMap<(ObjectKey, String, String), String>,
 }
 
 /// A condition that is new, or whose status or reason changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Flip {
+pub(crate) struct Transition {
     /// The object.
     pub(crate) object: ObjectKey,
     /// The part of the object, such as a listener's name; empty for the object itself.
@@ -94,88 +94,102 @@ pub(crate) struct Flip {
     pub(crate) before: Option<String>,
 }
 
-impl Statuses {
+impl ConditionTracker {
     /// Sets or removes an object's status, and returns its transitions. `lastTransitionTime` changes only when a
     /// condition's status does (KEP-1623).
-    pub(crate) fn update(&mut self, object: &ObjectKey, status: Option<Value>, now: &str) -> Vec<Flip> {
+    pub(crate) fn update(&mut self, object: &ObjectKey, status: Option<Value>, now: &str) -> Vec<Transition> {
         let Some(mut status) = status else {
             self.latest.remove(object);
-            self.definite.retain(|(known, ..), _| known != object);
+            self.before_unknown.retain(|(known, ..), _| known != object);
             return Vec::new();
         };
         let before = &self.latest.get(object).map_or(Value::Null, PackedJson::value);
-        let mut flips = Vec::new();
-        let mut settle = |part: String, before: Option<&Value>, after: &mut Value| {
-            settle(before, after, now, |condition, known| flips.push(flip(object, &part, condition, known)));
+        let mut transitions = Vec::new();
+        let mut set_transition_times = |part: String, before: Option<&Value>, after: &mut Value| {
+            set_transition_times(before, after, now, |condition, known| {
+                transitions.push(transition(object, &part, condition, known))
+            });
         };
-        settle(String::new(), Some(before), &mut status);
+        set_transition_times(String::new(), Some(before), &mut status);
         for (list, name) in PARTS {
             for entry in status.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
                 let known = before.get(list).and_then(Value::as_array).into_iter().flatten();
                 let known = known.into_iter().find(|known| known.get(name) == entry.get(name));
-                settle(part_name(entry.get(name)), known, entry);
+                set_transition_times(part_name(entry.get(name)), known, entry);
             }
         }
         self.latest.insert(object.clone(), PackedJson::new(&status));
-        flips.iter_mut().for_each(|flip| self.see_through_unknown(flip));
-        flips
+        transitions.iter_mut().for_each(|transition| self.skip_unknown(transition));
+        transitions
     }
 
     /// Like [`Self::update`], for callers that only need failures and recoveries. Routes and ListenerSets are
     /// numerous, so they are only stored while unhealthy.
-    pub(crate) fn follow(&mut self, object: &ObjectKey, status: Option<&Status>, now: &str) -> Vec<Flip> {
-        let is_well = |condition: &Condition| is_good(&condition.condition_type, condition.status.as_str());
-        let may_be_well =
-            |condition: &Condition| is_well(condition) || condition.status == ConditionStatus::Unknown;
-        if !self.latest.contains_key(object) && is_one_of_many_with(status, may_be_well) {
+    pub(crate) fn track(
+        &mut self,
+        object: &ObjectKey,
+        status: Option<&Status>,
+        now: &str,
+    ) -> Vec<Transition> {
+        let is_ok = |condition: &Condition| is_healthy(&condition.condition_type, condition.status.as_str());
+        let is_ok_or_unknown =
+            |condition: &Condition| is_ok(condition) || condition.status == ConditionStatus::Unknown;
+        if !self.latest.contains_key(object) && is_route_or_set_with(status, is_ok_or_unknown) {
             return Vec::new();
         }
-        let flips = self.update(object, status.map(status_json), now);
-        if is_one_of_many_with(status, is_well) {
+        let transitions = self.update(object, status.map(status_json), now);
+        if is_route_or_set_with(status, is_ok) {
             self.latest.remove(object);
         }
-        flips
+        transitions
     }
 
     /// Compares a condition that leaves `Unknown` with its last `True` or `False`.
-    fn see_through_unknown(&mut self, flip: &mut Flip) {
-        let key = (flip.object.clone(), flip.part.clone(), flip.condition.clone());
-        let definite = self.definite.remove(&key);
-        if flip.before.as_deref() == Some("Unknown") {
-            flip.before = definite;
+    fn skip_unknown(&mut self, transition: &mut Transition) {
+        let key = (transition.object.clone(), transition.part.clone(), transition.condition.clone());
+        let before_unknown = self.before_unknown.remove(&key);
+        if transition.before.as_deref() == Some("Unknown") {
+            transition.before = before_unknown;
         }
-        if flip.status == "Unknown"
-            && let Some(before) = &flip.before
+        if transition.status == "Unknown"
+            && let Some(before) = &transition.before
         {
-            self.definite.insert(key, before.clone());
+            self.before_unknown.insert(key, before.clone());
         }
     }
 
     /// All statuses, ordered by kind, namespace and name.
-    pub(crate) fn items(&self) -> Vec<Item> {
+    pub(crate) fn items(&self) -> Vec<ObjectStatus> {
         let items = self.latest.iter();
-        items.map(|(object, status)| Item { object: object.clone(), status: status.value() }).collect()
+        items
+            .map(|(object, status)| ObjectStatus { object: object.clone(), status: status.value() })
+            .collect()
     }
 }
 
 /// Whether this is the status of a route or ListenerSet, and all its conditions satisfy `predicate`.
-fn is_one_of_many_with(status: Option<&Status>, is_so: impl Fn(&Condition) -> bool) -> bool {
+fn is_route_or_set_with(status: Option<&Status>, predicate: impl Fn(&Condition) -> bool) -> bool {
     match status {
-        Some(Status::Route(route)) => route.parents.iter().flat_map(|parent| &parent.conditions).all(is_so),
-        Some(Status::ListenerSet(set)) => {
-            set.listeners.iter().flat_map(|listener| &listener.conditions).chain(&set.conditions).all(is_so)
+        Some(Status::Route(route)) => {
+            route.parents.iter().flat_map(|parent| &parent.conditions).all(predicate)
         }
+        Some(Status::ListenerSet(set)) => set
+            .listeners
+            .iter()
+            .flat_map(|listener| &listener.conditions)
+            .chain(&set.conditions)
+            .all(predicate),
         _ => false,
     }
 }
 
 /// Sets `lastTransitionTime` on each condition of `after`, and calls `on_change` for those that differ from
 /// `before`.
-fn settle(
+fn set_transition_times(
     before: Option<&Value>,
     after: &mut Value,
     now: &str,
-    mut tell: impl FnMut(&Value, Option<&Value>),
+    mut on_change: impl FnMut(&Value, Option<&Value>),
 ) {
     let known = before.and_then(|holder| holder.get("conditions")).and_then(Value::as_array);
     let conditions = after.get_mut("conditions").and_then(Value::as_array_mut);
@@ -188,15 +202,15 @@ fn settle(
             fields.insert("lastTransitionTime".to_owned(), since);
         }
         if same_status.is_none_or(|known| known.get("reason") != condition.get("reason")) {
-            tell(condition, known);
+            on_change(condition, known);
         }
     }
 }
 
-fn flip(object: &ObjectKey, part: &str, condition: &Value, before: Option<&Value>) -> Flip {
+fn transition(object: &ObjectKey, part: &str, condition: &Value, before: Option<&Value>) -> Transition {
     let string = |field| condition.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
     let before = before.and_then(|condition| condition.get("status")?.as_str());
-    Flip {
+    Transition {
         object: object.clone(),
         part: part.to_owned(),
         condition: string("type"),
@@ -231,7 +245,7 @@ mod tests {
         json!({"listeners": [{"name": "http", "conditions": [condition]}], "conditions": []})
     }
 
-    fn time(statuses: &Statuses) -> String {
+    fn time(statuses: &ConditionTracker) -> String {
         statuses.items()[0].status["listeners"][0]["conditions"][0]["lastTransitionTime"]
             .as_str()
             .unwrap()
@@ -241,13 +255,19 @@ mod tests {
     #[test]
     fn the_transition_time_changes_only_with_the_status() {
         let gateway = ObjectKey::new(Kind::Gateway, "edge", "web");
-        let mut statuses = Statuses::default();
-        let flips = statuses.update(&gateway, Some(status("True", "Accepted")), "1");
-        assert_eq!((flips.len(), &flips[0].before, flips[0].part.as_str()), (1, &None, "http"));
+        let mut statuses = ConditionTracker::default();
+        let transitions = statuses.update(&gateway, Some(status("True", "Accepted")), "1");
+        assert_eq!(
+            (transitions.len(), &transitions[0].before, transitions[0].part.as_str()),
+            (1, &None, "http")
+        );
         assert_eq!(statuses.update(&gateway, Some(status("True", "Accepted")), "2"), []);
         assert_eq!(time(&statuses), "1");
-        let flips = statuses.update(&gateway, Some(status("True", "Other")), "3");
-        assert_eq!((flips[0].reason.as_str(), flips[0].before.as_deref()), ("Other", Some("True")));
+        let transitions = statuses.update(&gateway, Some(status("True", "Other")), "3");
+        assert_eq!(
+            (transitions[0].reason.as_str(), transitions[0].before.as_deref()),
+            ("Other", Some("True"))
+        );
         assert_eq!(time(&statuses), "1");
         statuses.update(&gateway, Some(status("False", "Other")), "4");
         assert_eq!(time(&statuses), "4");
@@ -257,13 +277,14 @@ mod tests {
 
     #[test]
     fn a_route_is_stored_only_while_it_is_unhealthy() {
-        let (route, mut statuses) = (ObjectKey::new(Kind::HttpRoute, "edge", "web"), Statuses::default());
+        let (route, mut statuses) =
+            (ObjectKey::new(Kind::HttpRoute, "edge", "web"), ConditionTracker::default());
         let seen = ["True", "False", "False", "True", "True"].map(|accepted| {
             let conditions = json!([{"type": "Accepted", "status": accepted, "reason": "R", "message": "m"}]);
             let parent = json!({"group": "", "kind": "Gateway", "name": "g"});
             let parent = json!({"parentRef": parent, "controllerName": "a.test/b", "conditions": conditions});
             let status = Status::Route(serde_json::from_value(json!({"parents": [parent]})).unwrap());
-            (statuses.follow(&route, Some(&status), "1").len(), statuses.items().len())
+            (statuses.track(&route, Some(&status), "1").len(), statuses.items().len())
         });
         assert_eq!(seen, [(0, 0), (1, 1), (0, 1), (1, 0), (0, 0)]);
     }
@@ -272,10 +293,10 @@ mod tests {
     #[test]
     fn a_transition_from_unknown_reports_the_status_before_that() {
         let gateway = ObjectKey::new(Kind::Gateway, "edge", "web");
-        let mut statuses = Statuses::default();
+        let mut statuses = ConditionTracker::default();
         let mut before = |accepted, reason| {
-            let flips = statuses.update(&gateway, Some(status(accepted, reason)), "1");
-            flips[0].before.clone()
+            let transitions = statuses.update(&gateway, Some(status(accepted, reason)), "1");
+            transitions[0].before.clone()
         };
         assert_eq!(before("Unknown", "Pending"), None);
         assert_eq!(before("False", "Invalid"), None);
@@ -285,7 +306,7 @@ mod tests {
         assert_eq!(before("False", "Invalid").as_deref(), Some("True"));
         assert_eq!(before("Unknown", "Pending").as_deref(), Some("False"));
         statuses.update(&gateway, None, "2");
-        let flips = statuses.update(&gateway, Some(status("True", "Accepted")), "3");
-        assert_eq!(flips[0].before, None);
+        let transitions = statuses.update(&gateway, Some(status("True", "Accepted")), "3");
+        assert_eq!(transitions[0].before, None);
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Parses a duration such as `500ms`, `10s` or `1m30s`. The error says what was expected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    const EXPECTED: &str = "expected a time such as 500ms, 10s or 1m30s";
+    const EXPECTED: &str = "expected a duration such as 500ms, 10s or 1m30s";
     let mut rest = text;
     let mut total = Duration::ZERO;
     if rest.is_empty() {

@@ -12,10 +12,10 @@ use std::time::Duration;
 use portcullis_http_server::Config;
 use tokio::net::TcpListener;
 
-use crate::Failure;
+use crate::FatalError;
 use crate::signals::Signals;
-pub(crate) use backends::StandIns;
-use handler::EchoAnswers;
+pub(crate) use backends::EchoBackends;
+use handler::EchoHandler;
 
 const CONFIG: Config = Config {
     max_head_bytes: 64 * 1024,
@@ -36,31 +36,33 @@ const CONFIG: Config = Config {
 /// If the address cannot be bound, or `on_listening` fails.
 pub async fn run(
     address: SocketAddr,
-    on_listening: impl FnOnce(SocketAddr) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    on_listening: impl FnOnce(SocketAddr) -> Result<(), FatalError>,
+) -> Result<(), FatalError> {
     let listener = bind(address).await?;
     on_listening(listener.local_addr().unwrap_or(address))?;
     let mut signals = Signals::listen()?;
     tokio::select! {
-        () = serve(listener, EchoAnswers::default()) => {}
-        () = signals.end() => {}
+        () = serve(listener, EchoHandler::default()) => {}
+        () = signals.shutdown() => {}
     }
     Ok(())
 }
 
-async fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+async fn bind(address: SocketAddr) -> Result<TcpListener, FatalError> {
     TcpListener::bind(address).await.map_err(|error| {
         let hint = match error.kind() {
-            io::ErrorKind::AddrInUse => "another process has it (`ss -ltnp` names it); choose another port",
+            io::ErrorKind::AddrInUse => {
+                "another process is using the port (see `ss -ltnp`); choose another port"
+            }
             io::ErrorKind::AddrNotAvailable => "choose an address of this machine",
             io::ErrorKind::PermissionDenied => "ports under 1024 need privileges; choose a higher one",
             _ => "choose another address",
         };
-        Failure::new(format!("cannot listen on {address}: {error}")).hint(hint)
+        FatalError::new(format!("cannot listen on {address}: {error}")).hint(hint)
     })
 }
 
 /// Serves until dropped.
-async fn serve(listener: TcpListener, handler: EchoAnswers) {
+async fn serve(listener: TcpListener, handler: EchoHandler) {
     portcullis_http_server::serve(listener, CONFIG, handler, std::future::pending::<()>()).await;
 }

@@ -20,13 +20,13 @@ use portcullis_xds::{
 };
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::nacks::Refusals;
+use crate::nacks::Nacks;
 use crate::reconciler::DataPlane;
 use log_relay::LogRelays;
-pub(crate) use process::{Running, Start};
+pub(crate) use process::{EnvoyProcess, StartOptions};
 
 /// The xDS server for the local Envoy.
-pub(crate) struct EnvoyPlane {
+pub(crate) struct LocalEnvoy {
     server: Server,
     port_offset: u16,
     state: Arc<Mutex<State>>,
@@ -34,41 +34,41 @@ pub(crate) struct EnvoyPlane {
 }
 
 /// The channels of reports from Envoy.
-pub(crate) struct Said {
+pub(crate) struct EnvoyReports {
     /// Bind results.
     pub(crate) reports: UnboundedReceiver<Report>,
     /// Reports on the objects whose resources it rejected.
-    pub(crate) refusals: UnboundedReceiver<Vec<Change>>,
+    pub(crate) nacks: UnboundedReceiver<Vec<Change>>,
 }
 
 struct State {
     translator: Translator,
-    refusals: Refusals,
+    nacks: Nacks,
     changes: UnboundedSender<Vec<Change>>,
     /// The addresses already reported as out of range after the port offset.
-    impossible: BTreeSet<BindAddress>,
+    out_of_range: BTreeSet<BindAddress>,
     reports: UnboundedSender<Report>,
 }
 
-impl EnvoyPlane {
+impl LocalEnvoy {
     /// Starts with an empty configuration.
-    pub(crate) fn new(settings: Settings) -> (Arc<Self>, Said) {
+    pub(crate) fn new(settings: Settings) -> (Arc<Self>, EnvoyReports) {
         let (server, events) = Server::new();
-        let (reports, said) = unbounded_channel();
-        let (changes, refusals) = unbounded_channel();
+        let (reports, reports_rx) = unbounded_channel();
+        let (changes, nacks) = unbounded_channel();
         let port_offset = settings.port_offset;
         let state = State {
             translator: Translator::new(settings),
-            refusals: Refusals::default(),
+            nacks: Nacks::default(),
             changes,
-            impossible: BTreeSet::new(),
+            out_of_range: BTreeSet::new(),
             reports,
         };
         let state = Arc::new(Mutex::new(state));
         tokio::spawn(listen(events, Arc::clone(&state), port_offset));
         (
             Arc::new(Self { server, port_offset, state, relays: Mutex::default() }),
-            Said { reports: said, refusals },
+            EnvoyReports { reports: reports_rx, nacks },
         )
     }
 
@@ -89,28 +89,28 @@ impl EnvoyPlane {
     }
 }
 
-impl DataPlane for EnvoyPlane {
+impl DataPlane for LocalEnvoy {
     fn apply(&self, model: &Arc<Model>) {
         // A panic during an update leaves the previous snapshot, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let snapshot = state.translator.update(&self.relays().model(model)).clone();
-        let mut changes = state.refusals.publish(None, Some(&snapshot));
-        changes.extend(state.refusals.limit("", rules_over_limit(model)));
-        state.tell(changes);
+        let mut changes = state.nacks.publish(None, Some(&snapshot));
+        changes.extend(state.nacks.set_over_limit("", rules_over_limit(model)));
+        state.send(changes);
         self.server.publish(Audience::Everyone, Arc::new(snapshot));
         let beyond = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
-        let impossible: BTreeSet<BindAddress> = model.ports.keys().filter(beyond).copied().collect();
-        for address in impossible.difference(&state.impossible) {
+        let out_of_range: BTreeSet<BindAddress> = model.ports.keys().filter(beyond).copied().collect();
+        for address in out_of_range.difference(&state.out_of_range) {
             // The control loop may have ended.
             let _ = state.reports.send(Report { address: *address, result: Err(BindFailure::PortTooHigh) });
         }
-        state.impossible = impossible;
+        state.out_of_range = out_of_range;
     }
 }
 
 impl State {
     /// Sends changes to the control loop, which may have ended.
-    fn tell(&self, changes: Vec<Change>) {
+    fn send(&self, changes: Vec<Change>) {
         if !changes.is_empty() {
             let _ = self.changes.send(changes);
         }
@@ -124,25 +124,25 @@ async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, 
         for report in reports_of(&event, port_offset) {
             let _ = state.reports.send(report);
         }
-        let changes = state.refusals.hear(&event);
-        state.tell(changes);
-        log_refusal(&event);
+        let changes = state.nacks.handle_event(&event);
+        state.send(changes);
+        log_nack(&event);
     }
 }
 
 /// Logs a NACK.
-pub(crate) fn log_refusal(event: &Event) {
+pub(crate) fn log_nack(event: &Event) {
     match event {
         Event::Refused { reason: RefusalReason::Invalid, kind, resource, message, .. } => {
             refused(*kind, resource, message);
         }
         Event::Refused { reason: RefusalReason::AccessLog, resource, message, .. } => {
-            tracing::error!(listener = %resource.name, "Envoy serves without an access log that it rejects: {message}");
+            tracing::error!(listener = %resource.name, "Envoy rejected an access log and serves without it: {message}");
         }
         Event::Dropped { table, rules, .. } => {
             for DroppedRule { rule, message } in rules {
                 let (route, index) = (&rule.route, rule.index);
-                tracing::error!(%table, %route, "a proxy refuses rule {index} of this route, which is dropped: {message}");
+                tracing::error!(%table, %route, "a proxy rejected rule {index} of this route; the rule is dropped: {message}");
             }
         }
         _ => {}
@@ -177,7 +177,7 @@ fn refused(kind: ResourceType, resource: &Resource, message: &str) {
         resource = %resource.name,
         ?kind,
         objects = origins.join(", "),
-        "a proxy refuses what these objects come to, and keeps what it had unless that protects less: {message}"
+        "a proxy rejected the configuration generated from these objects; it keeps the previous version unless that is less protected: {message}"
     );
 }
 
@@ -188,7 +188,7 @@ pub(crate) fn bind_failure(message: &str) -> BindFailure {
         ("Permission denied", BindFailure::NoPermission),
         ("Cannot assign requested address", BindFailure::NotLocal),
     ];
-    let found = known.into_iter().find(|(words, _)| message.contains(words));
+    let found = known.into_iter().find(|(message, _)| message.contains(message));
     found.map_or_else(|| BindFailure::Other(message.to_owned()), |(_, failure)| failure)
 }
 
@@ -199,12 +199,12 @@ mod tests {
     /// The messages are those of Envoy 1.40.
     #[test]
     fn envoy_bind_errors_are_classified() {
-        let words = |cause: &str| {
+        let message = |cause: &str| {
             format!("Error adding/updating listener(s) 0.0.0.0:80/tcp: cannot bind '0.0.0.0:80': {cause}")
         };
-        assert_eq!(bind_failure(&words("Address already in use")), BindFailure::InUse);
-        assert_eq!(bind_failure(&words("Permission denied")), BindFailure::NoPermission);
-        assert_eq!(bind_failure(&words("Cannot assign requested address")), BindFailure::NotLocal);
+        assert_eq!(bind_failure(&message("Address already in use")), BindFailure::InUse);
+        assert_eq!(bind_failure(&message("Permission denied")), BindFailure::NoPermission);
+        assert_eq!(bind_failure(&message("Cannot assign requested address")), BindFailure::NotLocal);
         assert_eq!(bind_failure("other"), BindFailure::Other("other".to_owned()));
     }
 }

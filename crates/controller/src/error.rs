@@ -3,13 +3,13 @@
 /// An error that stops the process, with an optional hint for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Failure {
+pub struct FatalError {
     message: String,
     hint: Option<String>,
     is_usage: bool,
 }
 
-impl Failure {
+impl FatalError {
     /// A runtime failure.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: strip_os_error_codes(&message.into()), hint: None, is_usage: false }
@@ -28,7 +28,7 @@ impl Failure {
     }
 
     /// The text given to [`hint`](Self::hint).
-    pub fn remedy(&self) -> Option<&str> {
+    pub fn hint_text(&self) -> Option<&str> {
         self.hint.as_deref()
     }
 
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn messages_omit_os_error_codes() {
-        let message = |text: &str| Failure::new(text).to_string();
+        let message = |text: &str| FatalError::new(text).to_string();
         assert_eq!(
             message("cannot listen on a: Address already in use (os error 98)"),
             "cannot listen on a: Address already in use"

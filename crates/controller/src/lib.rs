@@ -28,12 +28,12 @@ mod systemd;
 mod takeover;
 
 pub use address::reachable;
-pub use cluster::{AddressConfig, ClusterController, FleetConfig, NamespacedName, Translation, connect};
+pub use cluster::{AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, connect};
 pub use duration::parse_duration;
 pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;
 pub use envoy::{bootstrap, metric_sinks};
-pub use error::Failure;
-pub use nacks::object;
+pub use error::FatalError;
+pub use nacks::object_key;
 pub use overrides::{MAX_WORKERS, ProcessOverrides};
 pub use remote_proxy::RemoteProxy;
 pub use signals::runtime;

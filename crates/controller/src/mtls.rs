@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_fleet::authority::Issued;
+use portcullis_fleet::ca::IssuedCertificate;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,14 +15,14 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads the three files from a directory.
-pub(crate) fn read(folder: &Path) -> Result<Issued, String> {
-    Issued::read(|name| {
+pub(crate) fn read(folder: &Path) -> Result<IssuedCertificate, String> {
+    IssuedCertificate::read(|name| {
         std::fs::read_to_string(folder.join(name)).map_err(|error| format!("{name}: {error}"))
     })
 }
 
 /// The trusted CAs.
-pub(crate) fn roots(own: &Issued) -> Result<RootCertStore, String> {
+pub(crate) fn roots(own: &IssuedCertificate) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(own.authorities.as_bytes()) {
         let certificate = certificate.map_err(|error| format!("ca.crt: {error}"))?;
@@ -32,13 +32,13 @@ pub(crate) fn roots(own: &Issued) -> Result<RootCertStore, String> {
 }
 
 /// The certificate chain to present.
-pub(crate) fn chain(own: &Issued) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(crate) fn chain(own: &IssuedCertificate) -> Result<Vec<CertificateDer<'static>>, String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(own.chain.as_bytes()).collect();
     chain.map_err(|error| format!("tls.crt: {error}"))
 }
 
 /// The private key.
-pub(crate) fn key(own: &Issued) -> Result<PrivateKeyDer<'static>, String> {
+pub(crate) fn key(own: &IssuedCertificate) -> Result<PrivateKeyDer<'static>, String> {
     PrivateKeyDer::from_pem_slice(own.key.as_bytes()).map_err(|error| format!("tls.key: {error}"))
 }
 
@@ -46,9 +46,9 @@ pub(crate) fn key(own: &Issued) -> Result<PrivateKeyDer<'static>, String> {
 /// `own` is the content already loaded.
 pub(crate) fn follow<T: Send + Sync + 'static>(
     folder: &Path,
-    mut own: Option<Issued>,
-    told: watch::Sender<Option<Arc<T>>>,
-    make: impl Fn(&Issued) -> Result<T, String> + Send + 'static,
+    mut own: Option<IssuedCertificate>,
+    sender: watch::Sender<Option<Arc<T>>>,
+    make: impl Fn(&IssuedCertificate) -> Result<T, String> + Send + 'static,
 ) {
     let folder = folder.to_owned();
     tokio::spawn(async move {
@@ -62,22 +62,22 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
                 Ok(None) => known = None,
                 Ok(Some((new, made))) => {
                     if own.replace(new).is_some() {
-                        tracing::info!("the certificates for controller and proxies have been read anew");
+                        tracing::info!("reloaded the xDS certificates");
                     }
-                    told.send_replace(Some(Arc::new(made)));
+                    sender.send_replace(Some(Arc::new(made)));
                     known = None;
                 }
                 // The files may be in the middle of an update.
                 Err(problem) => {
                     if known.as_ref() != Some(&problem) {
                         let folder = folder.display();
-                        tracing::warn!(%folder, "certificates for controller and proxies: {problem}");
+                        tracing::warn!(%folder, "cannot load the xDS certificates: {problem}");
                     }
                     known = Some(problem);
                 }
             }
             tokio::select! {
-                () = told.closed() => return,
+                () = sender.closed() => return,
                 () = sleep(INTERVAL) => {}
             }
         }

@@ -8,44 +8,45 @@ use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
 use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, RuleOverLimit, Snapshot};
 
-use crate::active_reports::Told;
+use crate::active_reports::ActiveReports;
 
 /// Identifies a resource on a proxy: `node.cluster`, `node.id`, resource type and name.
-type Subject = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
+type ResourceId = (Arc<str>, Arc<str>, ResourceType, Arc<str>);
 
 /// Error messages, each with the object to report it on.
-type Words = Vec<(Origin, Arc<str>)>;
+type Messages = Vec<(Origin, Arc<str>)>;
 
 /// Error messages by object.
-pub(crate) type Complaints = BTreeMap<Origin, BTreeSet<Arc<str>>>;
+pub(crate) type NackMessages = BTreeMap<Origin, BTreeSet<Arc<str>>>;
 
 /// The current NACKs.
 #[derive(Default)]
-pub(crate) struct Refusals {
+pub(crate) struct Nacks {
     /// Rejected resources.
-    refused: HashMap<Subject, Words>,
+    refused: HashMap<ResourceId, Messages>,
     /// Rules that were dropped from route tables, which serve without them.
-    dropped: HashMap<Subject, Words>,
+    dropped: HashMap<ResourceId, Messages>,
     /// Rules that exceed Envoy's limits and are not sent, by `node.cluster`.
-    over_limit: HashMap<Arc<str>, Words>,
+    over_limit: HashMap<Arc<str>, Messages>,
     /// The NACKs that other controllers received.
-    elsewhere: Vec<Complaints>,
-    told: Told,
+    peers: Vec<NackMessages>,
+    reported: ActiveReports,
 }
 
-impl Refusals {
+impl Nacks {
     /// Handles an event of the xDS server. Returns the reports that changed.
-    pub(crate) fn hear(&mut self, event: &Event) -> Vec<Change> {
+    pub(crate) fn handle_event(&mut self, event: &Event) -> Vec<Change> {
         match event {
             Event::Refused { node, kind, resource, reason, message }
                 if *reason != RefusalReason::CannotBind =>
             {
                 let subject =
                     (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
-                let words: Arc<str> =
+                let messages: Arc<str> =
                     format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
                 let origins = resource.origins.iter();
-                self.refused.insert(subject, origins.map(|one| (one.clone(), Arc::clone(&words))).collect());
+                self.refused
+                    .insert(subject, origins.map(|one| (one.clone(), Arc::clone(&messages))).collect());
             }
             Event::Dropped { node, table, rules } => {
                 let subject = (
@@ -69,13 +70,13 @@ impl Refusals {
                 }
             }
             Event::Disconnected { node } => {
-                let is_other = |(cluster, id, ..): &Subject| (cluster, id) != (&node.cluster, &node.id);
+                let is_other = |(cluster, id, ..): &ResourceId| (cluster, id) != (&node.cluster, &node.id);
                 self.refused.retain(|subject, _| is_other(subject));
                 self.dropped.retain(|subject, _| is_other(subject));
             }
             Event::Refused { .. } | Event::Connected { .. } | Event::Settled { .. } => return Vec::new(),
         }
-        self.tell()
+        self.report()
     }
 
     /// Forgets the NACKs of resources that are no longer in `snapshot`. `cluster` is the snapshot's fleet, or
@@ -86,74 +87,74 @@ impl Refusals {
         }
         let is_there =
             |kind: ResourceType, name: &str| snapshot.is_some_and(|all| all.get(kind, name).is_some());
-        let stays = |(of, _, kind, name): &Subject| {
+        let stays = |(of, _, kind, name): &ResourceId| {
             cluster.is_some_and(|cluster| **of != *cluster) || is_there(*kind, name)
         };
         self.refused.retain(|subject, _| stays(subject));
         self.dropped.retain(|subject, _| stays(subject));
-        self.tell()
+        self.report()
     }
 
     /// Sets the rules of a `node.cluster` that exceed Envoy's limits. Returns the reports that changed.
-    pub(crate) fn limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
-        let words: Words =
+    pub(crate) fn set_over_limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
+        let messages: Messages =
             rules.into_iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
-        if words.is_empty() && self.over_limit.remove(cluster).is_none() {
+        if messages.is_empty() && self.over_limit.remove(cluster).is_none() {
             return Vec::new();
         }
-        if !words.is_empty() {
-            self.over_limit.insert(cluster.into(), words);
+        if !messages.is_empty() {
+            self.over_limit.insert(cluster.into(), messages);
         }
-        self.tell()
+        self.report()
     }
 
     /// The NACKs of this controller's own proxies.
-    pub(crate) fn here(&self) -> Complaints {
-        let mut said = Complaints::new();
-        for (origin, words) in
+    pub(crate) fn local(&self) -> NackMessages {
+        let mut by_object = NackMessages::new();
+        for (origin, messages) in
             self.refused.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
         {
-            said.entry(origin.clone()).or_default().insert(Arc::clone(words));
+            by_object.entry(origin.clone()).or_default().insert(Arc::clone(messages));
         }
-        said
+        by_object
     }
 
     /// Sets the NACKs of other controllers. Returns the reports that changed.
-    pub(crate) fn hear_of(&mut self, elsewhere: Vec<Complaints>) -> Vec<Change> {
-        self.elsewhere = elsewhere;
-        self.tell()
+    pub(crate) fn set_peer_nacks(&mut self, peers: Vec<NackMessages>) -> Vec<Change> {
+        self.peers = peers;
+        self.report()
     }
 
-    fn tell(&mut self) -> Vec<Change> {
-        let mut said = self.here();
-        for (origin, words) in self.elsewhere.iter().flatten() {
-            said.entry(origin.clone()).or_default().extend(words.iter().cloned());
+    fn report(&mut self) -> Vec<Change> {
+        let mut by_object = self.local();
+        for (origin, messages) in self.peers.iter().flatten() {
+            by_object.entry(origin.clone()).or_default().extend(messages.iter().cloned());
         }
-        let report = |(origin, words): (Origin, BTreeSet<_>)| {
-            Some(Report::EngineRefused(object(&origin)?, words.into_iter().collect()))
+        let report = |(origin, messages): (Origin, BTreeSet<_>)| {
+            Some(Report::EngineRefused(object_key(&origin)?, messages.into_iter().collect()))
         };
-        self.told.renew(said.into_iter().filter_map(report))
+        self.reported.replace(by_object.into_iter().filter_map(report))
     }
 }
 
 /// The prefix for the proxy's own error message.
 fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
     if reason == RefusalReason::AccessLog {
-        return format!("Envoy serves {name} without an access log that it rejects");
+        return format!("Envoy rejected an access log of {name} and serves without it");
     }
     let who = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
-    format!("{who} refuses {} {name}", format!("{kind:?}").trim_start_matches("Native"))
+    format!("{who} rejected {} {name}", format!("{kind:?}").trim_start_matches("Native"))
 }
 
 /// The route and the message for a dropped rule.
 fn dropped(dropped: &DroppedRule) -> (Origin, Arc<str>) {
     let DroppedRule { rule, message } = dropped;
-    let words = format!("Dropped Rule: Envoy refuses spec.rules[{}]: {message}", rule.index);
-    (rule.route.clone(), words.into())
+    let messages = format!("Dropped Rule: Envoy rejected spec.rules[{}]: {message}", rule.index);
+    (rule.route.clone(), messages.into())
 }
 
 /// The key of the object that an origin names, if its kind is known.
-pub fn object(origin: &Origin) -> Option<ObjectKey> {
+pub fn object_key(origin: &Origin) -> Option<ObjectKey> {
     let kind = Kind::ALL.iter().find(|kind| kind.as_str() == &*origin.kind)?;
     Some(ObjectKey::new(*kind, &origin.namespace, Arc::clone(&origin.name)))
 }
@@ -172,15 +173,15 @@ mod tests {
         Arc::new(Resource::new(name.into(), &Listener::default(), vec![origin]))
     }
 
-    fn told(changes: &[Change]) -> Vec<String> {
-        let told = changes.iter().map(|change| match change {
-            Change::Report(Report::EngineRefused(object, words)) => {
-                format!("{object}: {}", words.join(" | "))
+    fn reported(changes: &[Change]) -> Vec<String> {
+        let reported = changes.iter().map(|change| match change {
+            Change::Report(Report::EngineRefused(object, messages)) => {
+                format!("{object}: {}", messages.join(" | "))
             }
             Change::Retract(ReportKey::EngineRefused(object)) => format!("{object} is fine"),
             other => panic!("{other:?}"),
         });
-        told.collect()
+        reported.collect()
     }
 
     /// A NACK from two Envoys is reported once, until neither has it.
@@ -194,18 +195,18 @@ mod tests {
             reason: RefusalReason::Invalid,
             message: "no".into(),
         };
-        let mut refusals = Refusals::default();
-        let words = "HTTPRoute/shop/cart: Envoy refuses Routes table: no";
-        assert_eq!(told(&refusals.hear(&refuse("a"))), [words]);
-        assert_eq!(told(&refusals.hear(&refuse("b"))), [""; 0]);
+        let mut nacks = Nacks::default();
+        let messages = "HTTPRoute/shop/cart: Envoy rejected Routes table: no";
+        assert_eq!(reported(&nacks.handle_event(&refuse("a"))), [messages]);
+        assert_eq!(reported(&nacks.handle_event(&refuse("b"))), [""; 0]);
         let resources = vec![resource("table")];
         let applied = Event::Applied { node: node("a"), kind: ResourceType::Routes, resources };
-        assert_eq!(told(&refusals.hear(&applied)), [""; 0]);
-        assert_eq!(told(&refusals.publish(Some("other"), None)), [""; 0]);
-        assert_eq!(told(&refusals.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
-        refusals.hear(&refuse("b"));
+        assert_eq!(reported(&nacks.handle_event(&applied)), [""; 0]);
+        assert_eq!(reported(&nacks.publish(Some("other"), None)), [""; 0]);
+        assert_eq!(reported(&nacks.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
+        nacks.handle_event(&refuse("b"));
         let gone = Event::Disconnected { node: node("b") };
-        assert_eq!(told(&refusals.hear(&gone)), ["HTTPRoute/shop/cart is fine"]);
+        assert_eq!(reported(&nacks.handle_event(&gone)), ["HTTPRoute/shop/cart is fine"]);
     }
 
     /// A dropped rule is reported only on its route, until it is restored or its route table is removed.
@@ -216,14 +217,14 @@ mod tests {
         let rule = RuleId { route, index: 2, name: None };
         let all = |rules| Event::Dropped { node: Arc::clone(&node), table: "table".into(), rules };
         let dropped = || vec![DroppedRule { rule: rule.clone(), message: "no".into() }];
-        let mut refusals = Refusals::default();
-        let words = "HTTPRoute/shop/cart: Dropped Rule: Envoy refuses spec.rules[2]: no";
-        assert_eq!(told(&refusals.hear(&all(dropped()))), [words]);
+        let mut nacks = Nacks::default();
+        let messages = "HTTPRoute/shop/cart: Dropped Rule: Envoy rejected spec.rules[2]: no";
+        assert_eq!(reported(&nacks.handle_event(&all(dropped()))), [messages]);
         let resources = vec![resource("table")];
         let applied = Event::Applied { node: Arc::clone(&node), kind: ResourceType::Routes, resources };
-        assert_eq!(told(&refusals.hear(&applied)), [""; 0]);
-        assert_eq!(told(&refusals.hear(&all(Vec::new()))), ["HTTPRoute/shop/cart is fine"]);
-        refusals.hear(&all(dropped()));
-        assert_eq!(told(&refusals.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
+        assert_eq!(reported(&nacks.handle_event(&applied)), [""; 0]);
+        assert_eq!(reported(&nacks.handle_event(&all(Vec::new()))), ["HTTPRoute/shop/cart is fine"]);
+        nacks.handle_event(&all(dropped()));
+        assert_eq!(reported(&nacks.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
     }
 }

@@ -5,26 +5,25 @@ use std::sync::Arc;
 use portcullis_proxy::{Drain, Inherited, Proxy, ProxyHandle, ProxyOptions, Report, StartError};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::Failure;
+use crate::FatalError;
 use crate::signals::Signals;
 
 /// Starts the proxy, and a thread that forwards its bind reports.
 pub(crate) fn start(
     options: ProxyOptions,
     inherited: Inherited,
-) -> Result<(Arc<ProxyHandle>, mpsc::UnboundedReceiver<Report>), Failure> {
+) -> Result<(Arc<ProxyHandle>, mpsc::UnboundedReceiver<Report>), FatalError> {
     if !options.proxy_protocol_ports.is_empty() && options.trusted_proxies.is_empty() {
         tracing::warn!(
-            "--proxy-protocol without --trusted-proxies: whoever reaches the port says which client they are; name \
-             the load balancers' networks"
+            "--proxy-protocol without --trusted-proxies: any client that reaches the port can spoof its address; set --trusted-proxies to the load balancers' CIDRs"
         );
     }
     let (proxy, reports) = Proxy::start(options, inherited).map_err(|error| {
-        let failure = Failure::new(error.to_string());
+        let failure = FatalError::new(error.to_string());
         match error {
             StartError::Admin(..) => failure.hint("choose another address with --admin, or --admin off"),
             StartError::AccessLog(..) => failure.hint("correct the path of --access-log"),
-            StartError::Thread(_) => failure.hint("raise the limit of threads, or lower --workers"),
+            StartError::Thread(_) => failure.hint("raise the thread limit, or lower --workers"),
         }
     })?;
     let (sender, receiver) = mpsc::unbounded_channel();
@@ -35,26 +34,26 @@ pub(crate) fn start(
 /// Handles SIGHUP by reopening the access log. The configuration is watched and needs no signal.
 pub(crate) fn reload(proxy: &ProxyHandle) {
     match proxy.reopen_access_log() {
-        Ok(true) => tracing::info!("the access log is reopened; resources are watched and need no reload"),
-        Ok(false) => tracing::info!("resources are watched, and no access log is a file: nothing to reload"),
+        Ok(true) => tracing::info!("reopened the access log; resources are watched and need no reload"),
+        Ok(false) => tracing::info!("nothing to reload: resources are watched, and no access log is a file"),
         Err(error) => {
-            tracing::warn!(%error, "the access log cannot be reopened; lines still go to the file as it was open");
+            tracing::warn!(%error, "cannot reopen the access log; still writing to the old file");
         }
     }
 }
 
 /// Drains connections. A second signal aborts the drain.
-pub(crate) async fn end(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Signals) {
+pub(crate) async fn shutdown(proxy: &Arc<ProxyHandle>, drain: Drain, signals: &mut Signals) {
     tokio::select! {
         clean = draining(proxy, drain) => tracing::info!(clean = clean.unwrap_or(false), "drained"),
-        () = signals.end() => tracing::warn!("ended before all was drained"),
+        () = signals.shutdown() => tracing::warn!("exiting before the drain completed"),
     }
 }
 
 /// Drains on a separate thread, because the runtime's shutdown would wait for a blocking task. The result is
 /// whether all connections finished.
 fn draining(proxy: &Arc<ProxyHandle>, drain: Drain) -> oneshot::Receiver<bool> {
-    tracing::info!(connections = proxy.open_connections(), "draining; a second signal ends at once");
+    tracing::info!(connections = proxy.open_connections(), "draining; a second signal exits immediately");
     let (done, drained) = oneshot::channel();
     let proxy = Arc::clone(proxy);
     std::thread::spawn(move || {

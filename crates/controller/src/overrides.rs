@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_fleet::cluster::Ending;
+use portcullis_fleet::cluster::DrainConfig;
 use portcullis_proxy::Drain;
 
 /// The most worker threads: more than any current machine has CPUs.
@@ -24,7 +24,7 @@ impl ProcessOverrides {
     /// The drain timing: from these overrides, else from the EnvoyProxy, else the defaults.
     pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
         let said = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
-            let ending = Ending::of(Some(settings));
+            let ending = DrainConfig::of(Some(settings));
             Drain {
                 delay: ending.delay.saturating_add(ending.at_least),
                 timeout: ending.at_most.saturating_sub(ending.at_least),

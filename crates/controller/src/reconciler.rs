@@ -8,20 +8,20 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, ObjectKey};
-use portcullis_files::Sources;
+use portcullis_files::SourceMap;
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, Governance, Resolver, Status};
 use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport};
 
-use crate::Failure;
-use crate::conditions::Statuses;
-use crate::echo::StandIns;
+use crate::FatalError;
+use crate::conditions::ConditionTracker;
+use crate::echo::EchoBackends;
 pub(crate) use bind_errors::{cause, message as bind_message};
-use change_log::{News, is_news};
+use change_log::{ChangeLog, should_log};
 
 /// An engine that serves the model.
 pub(crate) trait DataPlane {
-    /// Starts to serve `model`. Bind results are reported later ([`Control::apply_bind_reports`]).
+    /// Starts to serve `model`. Bind results are reported later ([`Reconciler::apply_bind_reports`]).
     fn apply(&self, model: &Arc<Model>);
 }
 
@@ -32,40 +32,40 @@ impl DataPlane for portcullis_proxy::ProxyHandle {
 }
 
 /// Owns the store and the resolver, and keeps an engine up to date with them.
-pub(crate) struct Control {
+pub(crate) struct Reconciler {
     store: Store,
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
     port_offset: u16,
-    sources: Sources,
-    statuses: Statuses,
-    stand_ins: Option<StandIns>,
+    sources: SourceMap,
+    statuses: ConditionTracker,
+    echo_backends: Option<EchoBackends>,
     /// Whether the engine has received a first model, even an empty one.
-    begun: bool,
+    started: bool,
     /// The addresses of the engine's current model.
     served: BTreeSet<BindAddress>,
     /// The logged error of each address that cannot be bound.
-    unbound: BTreeMap<BindAddress, String>,
+    bind_errors: BTreeMap<BindAddress, String>,
     /// The diagnostics that were logged, to avoid repeating them.
-    told: BTreeMap<ObjectKey, Vec<Diagnostic>>,
+    logged: BTreeMap<ObjectKey, Vec<Diagnostic>>,
 }
 
 /// The effects of a batch of changes.
 #[derive(Debug, Default)]
-pub(crate) struct Taken {
+pub(crate) struct ApplyResult {
     /// What changed in the store.
     pub(crate) changes: ChangeSet,
     /// The objects whose status or diagnostics changed.
-    pub(crate) judged: BTreeSet<ObjectKey>,
+    pub(crate) changed_objects: BTreeSet<ObjectKey>,
 }
 
-impl Control {
+impl Reconciler {
     pub(crate) fn new(
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
         port_offset: u16,
-        stand_ins: Option<StandIns>,
-        sources: Sources,
+        echo_backends: Option<EchoBackends>,
+        sources: SourceMap,
     ) -> Self {
         let store = Store::new();
         let resolver = Resolver::new(engine, &store);
@@ -75,63 +75,66 @@ impl Control {
             data_plane,
             port_offset,
             sources,
-            statuses: Statuses::default(),
-            stand_ins,
-            begun: false,
+            statuses: ConditionTracker::default(),
+            echo_backends,
+            started: false,
             served: BTreeSet::new(),
-            unbound: BTreeMap::new(),
-            told: BTreeMap::new(),
+            bind_errors: BTreeMap::new(),
+            logged: BTreeMap::new(),
         }
     }
 
     /// Applies changes to the store, resolves them, updates the engine and logs what changed.
-    pub(crate) async fn take(&mut self, changes: Vec<Change>) -> Result<Taken, Failure> {
-        self.take_with(changes, |_, _| Vec::new()).await
+    pub(crate) async fn apply(&mut self, changes: Vec<Change>) -> Result<ApplyResult, FatalError> {
+        self.apply_with(changes, |_, _| Vec::new()).await
     }
 
     /// Like [`Self::apply`]; `more` derives further changes, which are resolved in the same step.
-    pub(crate) async fn take_with(
+    pub(crate) async fn apply_with(
         &mut self,
         changes: Vec<Change>,
         more: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
-    ) -> Result<Taken, Failure> {
+    ) -> Result<ApplyResult, FatalError> {
         let mut set = self.store.apply(changes);
         let more = more(&self.store, &set);
         set.merge(self.store.apply(more));
-        if let Some(stand_ins) = &mut self.stand_ins
-            && StandIns::concerns(&set)
+        if let Some(echo_backends) = &mut self.echo_backends
+            && EchoBackends::is_affected_by(&set)
         {
-            let adjusted = stand_ins.adjust(&self.store).await?;
+            let adjusted = echo_backends.sync(&self.store).await?;
             set.merge(self.store.apply(adjusted));
         }
-        let mut taken = Taken::default();
-        while !set.is_empty() || !self.begun {
+        let mut result = ApplyResult::default();
+        while !set.is_empty() || !self.started {
             let changed = self.resolver.update(&self.store, &set);
-            taken.judged.extend(changed.objects);
+            result.changed_objects.extend(changed.objects);
             let mut reports = self.resolver.last_good_parameters(&self.store, &set);
-            taken.changes.merge(set);
-            if changed.model || !self.begun {
-                reports.extend(self.serve());
+            result.changes.merge(set);
+            if changed.model || !self.started {
+                reports.extend(self.update_data_plane());
             }
             set = self.store.apply(reports);
         }
-        self.tell(&taken.judged);
-        Ok(taken)
+        self.log_changes(&result.changed_objects);
+        Ok(result)
     }
 
     /// Logs a summary of changes from files, and applies them.
-    pub(crate) async fn reload(&mut self, changes: Vec<Change>) -> Result<Taken, Failure> {
+    pub(crate) async fn reload(&mut self, changes: Vec<Change>) -> Result<ApplyResult, FatalError> {
         if let Some(summary) = change_log::summary(&changes, &self.store, &self.sources) {
             tracing::info!("reloaded: {summary}");
         }
-        self.take(changes).await
+        self.apply(changes).await
     }
 
     /// Applies the engine's bind results. A port that cannot be bound is logged once, however many listeners use
     /// it.
-    pub(crate) async fn hear(&mut self, reports: Vec<portcullis_proxy::Report>) -> Result<Taken, Failure> {
+    pub(crate) async fn apply_bind_reports(
+        &mut self,
+        reports: Vec<portcullis_proxy::Report>,
+    ) -> Result<ApplyResult, FatalError> {
         let mut changes = Vec::new();
-        let mut told: BTreeSet<(u16, String)> = BTreeSet::new();
+        let mut logged: BTreeSet<(u16, String)> = BTreeSet::new();
         for portcullis_proxy::Report { address, result } in reports {
             // The address may have been removed from the configuration since.
             if !self.served.contains(&address) {
@@ -139,25 +142,25 @@ impl Control {
             }
             let outcome = match result {
                 Ok(_) => {
-                    self.unbound.remove(&address);
+                    self.bind_errors.remove(&address);
                     BindOutcome::Bound
                 }
                 Err(failure) => {
                     let message = bind_message(address, self.port_offset, &failure);
-                    if told.insert((address.port, failure.to_string())) {
+                    if logged.insert((address.port, failure.to_string())) {
                         tracing::warn!("{message}");
                     }
-                    self.unbound.insert(address, message.clone());
+                    self.bind_errors.insert(address, message.clone());
                     BindOutcome::Failed { failure: cause(&failure), message: message.into() }
                 }
             };
             changes.push(Change::Report(Report::Bind(point(address), outcome)));
         }
-        self.take(changes).await
+        self.apply(changes).await
     }
 
     /// Gives the engine the latest model, and retracts the bind reports of addresses that were removed.
-    fn serve(&mut self) -> Vec<Change> {
+    fn update_data_plane(&mut self) -> Vec<Change> {
         let model = self.model();
         let addresses: BTreeSet<BindAddress> = model.ports.keys().copied().collect();
         let gone: Vec<BindAddress> = self.served.difference(&addresses).copied().collect();
@@ -165,10 +168,10 @@ impl Control {
             let local = SocketAddr::new(address.ip, address.port.saturating_add(self.port_offset));
             tracing::info!(%local, transport = %address.transport, "no longer listening");
         }
-        self.unbound.retain(|address, _| addresses.contains(address));
+        self.bind_errors.retain(|address, _| addresses.contains(address));
         let retracted =
             gone.iter().map(|address| Change::Retract(ReportKey::Bind(point(*address)))).collect();
-        (self.begun, self.served) = (true, addresses);
+        (self.started, self.served) = (true, addresses);
         self.data_plane.apply(&model);
         retracted
     }
@@ -198,36 +201,36 @@ impl Control {
     }
 
     /// The number of Service ports that have an echo backend.
-    pub(crate) fn stand_ins(&self) -> usize {
-        self.stand_ins.as_ref().map_or(0, StandIns::count)
+    pub(crate) fn echo_backends(&self) -> usize {
+        self.echo_backends.as_ref().map_or(0, EchoBackends::count)
     }
 
     /// Logs condition transitions, and new diagnostics that no condition reports.
-    fn tell(&mut self, objects: &BTreeSet<ObjectKey>) {
+    fn log_changes(&mut self, objects: &BTreeSet<ObjectKey>) {
         let now = crate::conditions::now();
         let resolved = self.resolver.resolved();
-        let known: Vec<&str> = self.unbound.values().map(String::as_str).collect();
-        let mut news = News::default();
+        let known: Vec<&str> = self.bind_errors.values().map(String::as_str).collect();
+        let mut change_log = ChangeLog::default();
         for object in objects {
             let status = resolved.statuses.get(object).map(Arc::as_ref);
-            news.flips(&self.statuses.follow(object, status, &now), &known);
+            change_log.transitions(&self.statuses.track(object, status, &now), &known);
             let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
             let current: Vec<Diagnostic> =
-                findings.iter().filter(|finding| is_news(finding)).cloned().collect();
+                findings.iter().filter(|finding| should_log(finding)).cloned().collect();
             let before = match current.is_empty() {
-                true => self.told.remove(object),
-                false => self.told.insert(object.clone(), current.clone()),
+                true => self.logged.remove(object),
+                false => self.logged.insert(object.clone(), current.clone()),
             };
             let before = before.unwrap_or_default();
             for finding in current.iter().filter(|finding| !before.contains(finding)) {
-                news.finding(object, &self.sources.place(finding.clone()));
+                change_log.finding(object, &self.sources.with_position(finding.clone()));
             }
             let is_gone = |finding: &&Diagnostic| !current.iter().any(|found| found.rule == finding.rule);
             for finding in before.iter().filter(is_gone).filter(|_| self.store.get(object).is_some()) {
-                news.recovery(object, finding);
+                change_log.recovery(object, finding);
             }
         }
-        news.end();
+        change_log.end();
     }
 }
 

@@ -1,8 +1,8 @@
 //! A native proxy that is configured by a remote controller over xDS.
 //!
-//! What comes ([`portcullis_xds::Client`]) becomes a model and is served ([`updates`]); what cannot be bound goes back as
-//! refused ([`bindings`]); what was last complete is kept in a file ([`state_file`]), with which a proxy serves that starts while
-//! no controller is there.
+//! Resources from the ADS client are assembled into a model and served ([`updates`]). Ports that cannot be bound
+//! are NACKed ([`bindings`]). The last complete configuration is saved ([`state_file`]), so that the proxy can
+//! start without a controller.
 
 mod bindings;
 mod client_tls;
@@ -16,13 +16,13 @@ use std::sync::Arc;
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions};
 use portcullis_xds::{Client, Node};
 
-use crate::Failure;
+use crate::FatalError;
 use crate::native;
-use crate::signals::{Signals, Told};
+use crate::signals::{SignalAction, Signals};
 use crate::systemd;
 use bindings::Bindings;
-use state_file::Cache;
-use updates::Intake;
+use state_file::StateFile;
+use updates::Updates;
 
 /// A native proxy that gets its configuration from a controller.
 #[derive(Debug)]
@@ -46,14 +46,14 @@ impl RemoteProxy {
     ///
     /// # Errors
     /// If the proxy cannot start or the state directory cannot be created.
-    pub async fn run(&self, options: ProxyOptions) -> Result<(), Failure> {
+    pub async fn run(&self, options: ProxyOptions) -> Result<(), FatalError> {
         let mut signals = Signals::listen()?;
         let (proxy, reports) = native::start(options, Inherited::default())?;
-        let cache = Cache::open(&self.state_dir, &self.cluster)?;
+        let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
-        let mut intake = Intake::new(Arc::clone(&proxy), bindings, cache.writer());
-        if let Some(held) = cache.read() {
-            intake.restore(&held);
+        let mut updates = Updates::new(Arc::clone(&proxy), bindings, state_file.writer());
+        if let Some(held) = state_file.read() {
+            updates.restore(&held);
         }
         let client = Client {
             node: self.node(),
@@ -62,19 +62,19 @@ impl RemoteProxy {
             tls: client_tls::follow(&self.certificates),
         };
         {
-            let mut following = pin!(client.run(&mut intake));
+            let mut following = pin!(client.run(&mut updates));
             tokio::select! {
                 never = &mut following => match never {},
-                () = told_to_end(&mut signals, &proxy) => systemd::stopping(),
+                () = wait_for_shutdown(&mut signals, &proxy) => systemd::stopping(),
             }
             // Keep applying endpoint updates while draining.
             tokio::select! {
                 never = &mut following => match never {},
-                () = native::end(&proxy, self.drain, &mut signals) => {}
+                () = native::shutdown(&proxy, self.drain, &mut signals) => {}
             }
         }
-        drop(intake);
-        cache.end().await;
+        drop(updates);
+        state_file.end().await;
         Ok(())
     }
 
@@ -89,8 +89,8 @@ impl RemoteProxy {
 }
 
 /// Waits for a shutdown signal, reopening the access log on each reload signal.
-async fn told_to_end(signals: &mut Signals, proxy: &ProxyHandle) {
-    while signals.next().await == Told::Reload {
+async fn wait_for_shutdown(signals: &mut Signals, proxy: &ProxyHandle) {
+    while signals.next().await == SignalAction::Reload {
         native::reload(proxy);
     }
 }

@@ -3,21 +3,21 @@
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::Failure;
+use crate::FatalError;
 
 /// A single-threaded runtime for everything except the data plane. Fails if file descriptors have run out.
-pub fn runtime() -> Result<Runtime, Failure> {
+pub fn runtime() -> Result<Runtime, FatalError> {
     Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(format!("cannot start: {error}")).hint("raise the limit of open files"))
+        .map_err(|error| FatalError::new(format!("cannot start: {error}")).hint("raise the open file limit"))
 }
 
 /// What a signal asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Told {
+pub(crate) enum SignalAction {
     /// SIGTERM or SIGINT.
-    End,
+    Shutdown,
     /// SIGHUP or SIGUSR1, as sent by log rotation and service managers.
     Reload,
 }
@@ -32,9 +32,10 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Installs the handlers.
-    pub(crate) fn listen() -> Result<Self, Failure> {
-        let take =
-            |kind| signal(kind).map_err(|error| Failure::new(format!("cannot wait for signals: {error}")));
+    pub(crate) fn listen() -> Result<Self, FatalError> {
+        let take = |kind| {
+            signal(kind).map_err(|error| FatalError::new(format!("cannot install signal handlers: {error}")))
+        };
         Ok(Self {
             terminate: take(SignalKind::terminate())?,
             interrupt: take(SignalKind::interrupt())?,
@@ -44,18 +45,18 @@ impl Signals {
     }
 
     /// The next signal.
-    pub(crate) async fn next(&mut self) -> Told {
+    pub(crate) async fn next(&mut self) -> SignalAction {
         tokio::select! {
-            _ = self.terminate.recv() => Told::End,
-            _ = self.interrupt.recv() => Told::End,
-            _ = self.hangup.recv() => Told::Reload,
-            _ = self.user.recv() => Told::Reload,
+            _ = self.terminate.recv() => SignalAction::Shutdown,
+            _ = self.interrupt.recv() => SignalAction::Shutdown,
+            _ = self.hangup.recv() => SignalAction::Reload,
+            _ = self.user.recv() => SignalAction::Reload,
         }
     }
 
     /// The next SIGTERM or SIGINT.
-    pub(crate) async fn end(&mut self) {
-        while self.next().await != Told::End {}
+    pub(crate) async fn shutdown(&mut self) {
+        while self.next().await != SignalAction::Shutdown {}
     }
 }
 
@@ -71,7 +72,7 @@ mod tests {
             for name in ["HUP", "USR1"] {
                 let script = format!("kill -{name} $PPID");
                 assert!(std::process::Command::new("sh").args(["-c", &script]).status().unwrap().success());
-                assert_eq!(signals.next().await, Told::Reload);
+                assert_eq!(signals.next().await, SignalAction::Reload);
             }
         });
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_files::{Loaded, Watcher};
+use portcullis_files::{LoadResult, Watcher};
 use portcullis_fleet::cluster::native_level;
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
@@ -21,13 +21,13 @@ use portcullis_store::{self as store, Change, Store};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::address::default_addresses;
-use crate::echo::StandIns;
+use crate::echo::EchoBackends;
 use crate::native;
-use crate::reconciler::{Control, DataPlane};
-use crate::signals::{Signals, Told};
+use crate::reconciler::{DataPlane, Reconciler};
+use crate::signals::{SignalAction, Signals};
 use crate::systemd;
-use crate::takeover::{self, Predecessor, Succession};
-use crate::{Failure, ProcessOverrides};
+use crate::takeover::{self, Predecessor, TakeoverListener};
+use crate::{FatalError, ProcessOverrides};
 use files::Files;
 
 /// A gateway on one machine, configured from files.
@@ -49,7 +49,7 @@ pub struct Standalone {
 
 /// The manifests as they were at startup, and the watcher for later changes.
 pub struct Manifests {
-    loaded: Loaded,
+    loaded: LoadResult,
     watcher: Watcher,
     /// The objects without routes, which are many and do not affect process settings.
     store: Store,
@@ -75,9 +75,9 @@ impl Manifests {
     ///
     /// # Errors
     /// If they cannot be watched. Errors in their content are [`diagnostics`](Self::diagnostics).
-    pub fn watch(paths: &[PathBuf]) -> Result<Self, Failure> {
+    pub fn watch(paths: &[PathBuf]) -> Result<Self, FatalError> {
         let (loaded, watcher) = portcullis_files::watch(paths)
-            .map_err(|error| Failure::new(format!("files cannot be watched: {error}")))?;
+            .map_err(|error| FatalError::new(format!("cannot watch the files: {error}")))?;
         let mut store = Store::new();
         store.apply(
             loaded.objects.iter().filter(|object| !object.kind().is_route()).cloned().map(Change::Put),
@@ -109,8 +109,8 @@ impl Standalone {
         &self,
         manifests: Manifests,
         mut options: ProxyOptions,
-        on_startup: impl FnOnce(&Startup) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        on_startup: impl FnOnce(&Startup) -> Result<(), FatalError>,
+    ) -> Result<(), FatalError> {
         let settings = manifests.native_settings();
         let Manifests { loaded, watcher, store } = manifests;
         drop(store);
@@ -120,78 +120,85 @@ impl Standalone {
         let (predecessor, inherited) = self.inherit().await?;
         let (proxy, mut reports) = native::start(options, inherited)?;
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
-        let mut control = self.control(Engine::native_from_files(), data_plane, loaded).await?;
-        on_startup(&self.settle(&mut control, &mut reports, proxy.admin()).await?)?;
-        let succession = self.succeed(predecessor, &proxy).await?;
-        let mut succeeded = pin!(succeeded(succession.as_ref(), &proxy));
+        let mut reconciler = self.reconciler(Engine::native_from_files(), data_plane, loaded).await?;
+        on_startup(&self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?)?;
+        let takeover_listener = self.succeed(predecessor, &proxy).await?;
+        let mut succeeded = pin!(succeeded(takeover_listener.as_ref(), &proxy));
         let drain = loop {
             tokio::select! {
-                told = signals.next() => match told {
-                    Told::End => {
+                action = signals.next() => match action {
+                    SignalAction::Shutdown => {
                         systemd::stopping();
                         break self.overrides.drain(settings.as_deref());
                     }
-                    Told::Reload => native::reload(&proxy),
+                    SignalAction::Reload => native::reload(&proxy),
                 },
                 // The new process is already accepting, so load balancers need no delay.
                 () = &mut succeeded => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
-                Some(report) = reports.recv() => drop(control.hear(vec![report]).await?),
-                changes = files.next() => drop(control.reload(changes).await?),
+                Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
+                changes = files.next() => drop(reconciler.reload(changes).await?),
             }
         };
-        native::end(&proxy, drain, &mut signals).await;
+        native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
     }
 
     /// Creates the reconciler and applies the initial manifests.
-    async fn control(
+    async fn reconciler(
         &self,
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
-        mut loaded: Loaded,
-    ) -> Result<Control, Failure> {
-        let stand_ins = self.echo.map(StandIns::on);
+        mut loaded: LoadResult,
+    ) -> Result<Reconciler, FatalError> {
+        let echo_backends = self.echo.map(EchoBackends::on);
         let objects = loaded.take_changes();
-        let mut control = Control::new(engine, data_plane, self.port_offset, stand_ins, loaded.sources);
+        let mut reconciler =
+            Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources);
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
-        control.take(std::iter::once(addresses).chain(objects).collect()).await?;
-        Ok(control)
+        reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;
+        Ok(reconciler)
     }
 
     /// Waits for the bind result of every address.
-    async fn settle(
+    async fn wait_for_binds(
         &self,
-        control: &mut Control,
+        reconciler: &mut Reconciler,
         reports: &mut UnboundedReceiver<Report>,
         admin: Option<SocketAddr>,
-    ) -> Result<Startup, Failure> {
+    ) -> Result<Startup, FatalError> {
         // Each address is reported once before the configuration can change.
-        let mut heard = Vec::new();
-        while heard.len() < control.model().ports.len()
+        let mut results = Vec::new();
+        while results.len() < reconciler.model().ports.len()
             && let Some(report) = reports.recv().await
         {
-            heard.push(report);
+            results.push(report);
         }
-        control.hear(heard).await?;
-        self.warn_of_ports(control);
-        let model = control.model();
-        let bound = model.ports.keys().copied().filter(|address| control.is_bound(*address)).collect();
-        Ok(Startup { model, bound, port_offset: self.port_offset, echo_backends: control.stand_ins(), admin })
+        reconciler.apply_bind_reports(results).await?;
+        self.warn_of_ports(reconciler);
+        let model = reconciler.model();
+        let bound = model.ports.keys().copied().filter(|address| reconciler.is_bound(*address)).collect();
+        Ok(Startup {
+            model,
+            bound,
+            port_offset: self.port_offset,
+            echo_backends: reconciler.echo_backends(),
+            admin,
+        })
     }
 
     /// The listening sockets from systemd and from a previous process, and the connection to that process.
-    async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), Failure> {
+    async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), FatalError> {
         let mut sockets = systemd::sockets()?;
         let taken = match &self.takeover {
-            Some(path) => takeover::ask(path).await?,
+            Some(path) => takeover::request(path).await?,
             None => None,
         };
-        let of_no_use = |error| Failure::new(format!("a socket that was taken over is of no use: {error}"));
+        let unusable = |error| FatalError::new(format!("cannot use an inherited socket: {error}"));
         let Some(taken) = taken else {
-            return Ok((None, Inherited::new(sockets).map_err(of_no_use)?));
+            return Ok((None, Inherited::new(sockets).map_err(unusable)?));
         };
         sockets.extend(taken.sockets);
-        let inherited = Inherited::new(sockets).map_err(of_no_use)?;
+        let inherited = Inherited::new(sockets).map_err(unusable)?;
         Ok((Some(taken.predecessor), inherited.identified(taken.identity)))
     }
 
@@ -200,18 +207,18 @@ impl Standalone {
         &self,
         predecessor: Option<Predecessor>,
         proxy: &Arc<ProxyHandle>,
-    ) -> Result<Option<Succession>, Failure> {
+    ) -> Result<Option<TakeoverListener>, FatalError> {
         systemd::serving();
         if let Some(predecessor) = predecessor {
             proxy.succeed(predecessor.release(&proxy.quic_addresses()).await);
             proxy.close_unclaimed();
         }
-        self.takeover.as_deref().map(Succession::listen).transpose()
+        self.takeover.as_deref().map(TakeoverListener::listen).transpose()
     }
 
     /// Warns about a `--proxy-protocol` port that no listener has, which is probably a typo.
-    fn warn_of_ports(&self, control: &Control) {
-        let model = control.model();
+    fn warn_of_ports(&self, reconciler: &Reconciler) {
+        let model = reconciler.model();
         let has = |port: u16| model.ports.keys().any(|address| address.port == port);
         for port in self.proxy_protocol_ports.iter().filter(|port| !has(**port)) {
             tracing::warn!("--proxy-protocol {port}: no listener has this port");
@@ -220,9 +227,9 @@ impl Standalone {
 }
 
 /// Waits until a new process has taken over. Never completes without `--takeover`.
-async fn succeeded(succession: Option<&Succession>, proxy: &Arc<ProxyHandle>) {
-    match succession {
-        Some(succession) => succession.succeeded(proxy).await,
+async fn succeeded(takeover_listener: Option<&TakeoverListener>, proxy: &Arc<ProxyHandle>) {
+    match takeover_listener {
+        Some(takeover_listener) => takeover_listener.succeeded(proxy).await,
         None => std::future::pending().await,
     }
 }

@@ -23,90 +23,90 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
 
-use crate::Failure;
+use crate::FatalError;
 
 /// The new process's first byte: the protocol version.
 const HELLO: u8 = b'2';
 /// The byte that the new process sends once it is serving.
 const SERVING: u8 = b'S';
 /// How long either side waits for the next message, except for [`SERVING`].
-const PATIENCE: Duration = Duration::from_secs(5);
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the new process may take to start serving.
-const START: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The connection to the old process.
 pub(crate) struct Predecessor(UnixStream);
 
 /// What the new process receives from the old one.
-pub(crate) struct Taken {
+pub(crate) struct Inheritance {
     pub(crate) predecessor: Predecessor,
     pub(crate) sockets: Vec<OwnedFd>,
     pub(crate) identity: Identity,
 }
 
 /// Requests the listening sockets of the process at `path`. Returns `None` if there is none.
-pub(crate) async fn ask(path: &Path) -> Result<Option<Taken>, Failure> {
+pub(crate) async fn request(path: &Path) -> Result<Option<Inheritance>, FatalError> {
     let mut stream = match UnixStream::connect(path).await {
         Ok(stream) => stream,
-        Err(error) if is_nobody(&error) => return Ok(None),
-        Err(error) => return Err(refused(path, &error)),
+        Err(error) if is_not_listening(&error) => return Ok(None),
+        Err(error) => return Err(request_failed(path, &error)),
     };
-    let asked = timeout(PATIENCE, async {
+    let received = timeout(MESSAGE_TIMEOUT, async {
         stream.write_all(&[HELLO]).await?;
-        let (said, sockets) = message::receive(&mut stream).await?;
-        Ok((serde_json::from_slice(&said)?, sockets))
+        let (payload, sockets) = message::receive(&mut stream).await?;
+        Ok((serde_json::from_slice(&payload)?, sockets))
     });
-    let asked = asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    let (identity, sockets) = asked.map_err(|error| refused(path, &error))?;
+    let received = received.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+    let (identity, sockets) = received.map_err(|error| request_failed(path, &error))?;
     tracing::info!(sockets = sockets.len(), "taking over");
-    Ok(Some(Taken { predecessor: Predecessor(stream), sockets, identity }))
+    Ok(Some(Inheritance { predecessor: Predecessor(stream), sockets, identity }))
 }
 
-fn is_nobody(error: &io::Error) -> bool {
+fn is_not_listening(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
 }
 
-fn refused(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(format!(
-        "--takeover {}: the process there gives its sockets to nobody: {error}",
+fn request_failed(path: &Path, error: &io::Error) -> FatalError {
+    FatalError::new(format!(
+        "--takeover {}: the running process did not hand over its sockets: {error}",
         path.display()
     ))
-    .hint("run both processes as the same user, and end the old one if it does not answer")
+    .hint("run both processes as the same user, and stop the old one if it does not respond")
 }
 
 impl Predecessor {
     /// Reports that this process is serving, with its QUIC addresses, and waits until the old process has released
     /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
     pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> Estate {
-        let left = timeout(PATIENCE, async {
+        let left = timeout(MESSAGE_TIMEOUT, async {
             self.0.write_all(&[SERVING]).await?;
             message::write(&mut self.0, &serde_json::to_vec(quic)?).await?;
-            let (said, ends) = message::receive(&mut self.0).await?;
-            Estate::from_parts(&said, ends).map_err(io::Error::other)
+            let (payload, ends) = message::receive(&mut self.0).await?;
+            Estate::from_parts(&payload, ends).map_err(io::Error::other)
         });
         match left.await {
             Ok(Ok(estate)) => return estate,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "the process that was taken over from did not say that it leaves");
+                tracing::warn!(%error, "the old process did not confirm the takeover");
             }
-            Err(_) => tracing::warn!("the process that was taken over from does not say that it leaves"),
+            Err(_) => tracing::warn!("timed out waiting for the old process to confirm the takeover"),
         }
         Estate::default()
     }
 }
 
 /// The socket that the next process connects to.
-pub(crate) struct Succession {
+pub(crate) struct TakeoverListener {
     listener: UnixListener,
     path: PathBuf,
 }
 
-impl Succession {
+impl TakeoverListener {
     /// Listens for the next process. Only root and the same user are accepted.
-    pub(crate) fn listen(path: &Path) -> Result<Succession, Failure> {
+    pub(crate) fn listen(path: &Path) -> Result<TakeoverListener, FatalError> {
         let failure = |error: io::Error| {
-            Failure::new(format!("--takeover {}: {error}", path.display()))
-                .hint("name a socket in a folder that this user may write to")
+            FatalError::new(format!("--takeover {}: {error}", path.display()))
+                .hint("choose a socket path in a directory that this user can write to")
         };
         // Remove a stale socket, but no other kind of file.
         if std::os::unix::net::UnixStream::connect(path)
@@ -116,7 +116,7 @@ impl Succession {
         }
         let listener = UnixListener::bind(path).map_err(failure)?;
         fs::set_permissions(path, fs::Permissions::from_mode(0o600)).map_err(failure)?;
-        Ok(Succession { listener, path: path.to_path_buf() })
+        Ok(TakeoverListener { listener, path: path.to_path_buf() })
     }
 
     /// Waits until a new process is serving on this process's sockets.
@@ -126,12 +126,12 @@ impl Succession {
                 Ok((stream, _)) => match self.hand_over(stream, proxy).await {
                     Ok(()) => return,
                     Err(error) => {
-                        tracing::warn!(%error, "a process that asked for the sockets does not serve");
+                        tracing::warn!(%error, "takeover failed: the new process did not start serving");
                     }
                 },
                 Err(error) => {
-                    tracing::warn!(%error, "no successor can be heard");
-                    tokio::time::sleep(PATIENCE).await;
+                    tracing::warn!(%error, "cannot accept on the takeover socket");
+                    tokio::time::sleep(MESSAGE_TIMEOUT).await;
                 }
             }
         }
@@ -143,22 +143,25 @@ impl Succession {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let late = |_| io::Error::from(io::ErrorKind::TimedOut);
-        if timeout(PATIENCE, stream.read_u8()).await.map_err(late)?? != HELLO {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks another release's protocol"));
+        if timeout(MESSAGE_TIMEOUT, stream.read_u8()).await.map_err(late)?? != HELLO {
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "it uses a different takeover protocol version",
+            ));
         }
         let bequest = proxy.bequest()?;
         let identity = serde_json::to_vec(&bequest.identity)?;
         let given = message::send(&mut stream, &identity, &bequest.sockets);
-        timeout(PATIENCE, given).await.map_err(late)??;
-        if timeout(START, stream.read_u8()).await.map_err(late)?? != SERVING {
+        timeout(MESSAGE_TIMEOUT, given).await.map_err(late)??;
+        if timeout(STARTUP_TIMEOUT, stream.read_u8()).await.map_err(late)?? != SERVING {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        let quic = timeout(PATIENCE, message::read(&mut stream)).await.map_err(late)??;
+        let quic = timeout(MESSAGE_TIMEOUT, message::read(&mut stream)).await.map_err(late)??;
         let quic: Vec<SocketAddr> = serde_json::from_slice(&quic)?;
         let estate = proxy.leave(bequest, &quic).into_parts();
         self.leave();
-        if let Err(error) = tell(&mut stream, estate).await {
-            tracing::warn!(%error, "the successor does not know of this process's connections of HTTP/3");
+        if let Err(error) = send_relays(&mut stream, estate).await {
+            tracing::warn!(%error, "cannot hand over HTTP/3 connections to the new process");
         }
         Ok(())
     }
@@ -170,7 +173,10 @@ impl Succession {
 }
 
 /// Sends the new process, which is now serving, the relays that forward QUIC packets to this one.
-async fn tell(stream: &mut UnixStream, estate: Result<(Vec<u8>, Vec<OwnedFd>), NoEstate>) -> io::Result<()> {
-    let (said, ends) = estate.map_err(io::Error::other)?;
-    timeout(PATIENCE, message::send(stream, &said, &ends)).await?
+async fn send_relays(
+    stream: &mut UnixStream,
+    estate: Result<(Vec<u8>, Vec<OwnedFd>), NoEstate>,
+) -> io::Result<()> {
+    let (payload, ends) = estate.map_err(io::Error::other)?;
+    timeout(MESSAGE_TIMEOUT, message::send(stream, &payload, &ends)).await?
 }

@@ -17,15 +17,14 @@ use samples::{Sample, has_routes, samples};
 const SHOWN: usize = 20;
 
 /// `check` and `status` assume that every port can be bound, so only the log has bind errors.
-const NOTHING: &str =
-    "Serves nothing yet: the log says which port cannot be bound, `portcullis check` what else.\n";
+const NOTHING: &str = "Not serving yet: see the log for ports that cannot be bound, and `portcullis check` for other problems.\n";
 
 /// There is no port to bind: no Gateway, or none with an accepted listener.
 const NO_LISTENER: &str =
-    "Serves nothing yet: no Gateway has an accepted listener. `portcullis check` says why.\n";
+    "Not serving yet: no Gateway has an accepted listener. Run `portcullis check` for details.\n";
 
 /// Every port is bound, but no route is attached.
-const NO_ROUTE: &str = "Serves nothing yet: no route is served. `portcullis check` says why.\n";
+const NO_ROUTE: &str = "Not serving yet: no route is served. Run `portcullis check` for details.\n";
 
 /// How far the configuration got. It selects the message if there is no sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +36,7 @@ enum Progress {
 }
 
 /// gRPC routes and rules with regular expressions have no sample.
-const WITHOUT_SAMPLE: &str = "Serves, though nothing that a curl command could show.\n";
+const WITHOUT_SAMPLE: &str = "Serving. No sample curl command is available for these routes.\n";
 
 /// Whether a listener's access log goes to standard output. Nothing else may be printed there, since a program
 /// reads it.
@@ -72,14 +71,14 @@ pub fn banner(startup: &Startup, paint: Paint) -> String {
 fn announcement(
     samples: impl IntoIterator<Item = Sample>,
     progress: Progress,
-    stand_ins: usize,
+    echo_backends: usize,
     admin: Option<SocketAddr>,
     paint: Paint,
 ) -> String {
     let mut samples = samples.into_iter();
     let shown: Vec<Sample> = samples.by_ref().take(SHOWN).collect();
     let mut text = match progress {
-        _ if !shown.is_empty() => format!("{}\n", paint.strong("Serves, among others:")),
+        _ if !shown.is_empty() => format!("{}\n", paint.strong("Serving. Try:")),
         Progress::NoListener => NO_LISTENER.to_owned(),
         Progress::PortUnbound => NOTHING.to_owned(),
         Progress::NoRoute => NO_ROUTE.to_owned(),
@@ -92,11 +91,12 @@ fn announcement(
         let _ = writeln!(text, "  {:<width$}  {leads_to}", escape::line(&sample.command));
     }
     if let more @ 1.. = samples.count() {
-        let _ = writeln!(text, "  and {more} rules more");
+        let _ = writeln!(text, "  and {more} more rules");
     }
-    if stand_ins > 0 {
-        let plural = if stand_ins == 1 { "" } else { "s" };
-        let _ = writeln!(text, "{stand_ins} stand-in{plural} for Services without endpoints (--echo)");
+    if echo_backends > 0 {
+        let plural = if echo_backends == 1 { "" } else { "s" };
+        let _ =
+            writeln!(text, "{echo_backends} echo backend{plural} for Services without endpoints (--echo)");
     }
     if let Some(admin) = admin {
         let _ =
@@ -118,7 +118,7 @@ mod tests {
                 "{NOTHING}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
             )
         );
-        assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 stand-ins"));
+        assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 echo backends"));
         assert_eq!(announcement([], Progress::Routes, 0, None, Paint::PLAIN), WITHOUT_SAMPLE);
         assert_eq!(announcement([], Progress::NoListener, 0, None, Paint::PLAIN), NO_LISTENER);
         assert_eq!(announcement([], Progress::NoRoute, 0, None, Paint::PLAIN), NO_ROUTE);

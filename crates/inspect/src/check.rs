@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_controller::{Failure, bootstrap};
+use portcullis_controller::{FatalError, bootstrap};
 
 use crate::lint;
 use crate::offline::{ForCluster, Offline};
@@ -31,7 +31,7 @@ impl Report {
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
-    pub fn for_cluster(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
+    pub fn for_cluster(paths: &[PathBuf], envoy: bool) -> Result<Self, FatalError> {
         let cluster = ForCluster::read(paths, envoy)?;
         let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
         Ok(Self::new(sorted(found), &cluster.offline))
@@ -69,11 +69,11 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
     let shown: Vec<Diagnostic> = found.iter().filter(is_shown).cloned().collect();
     let summary = match tally(found) {
         nothing if nothing.is_empty() => paint.good("nothing to report").to_string(),
-        tally if shown.len() < found.len() => format!("{tally} (notes with --notes)"),
+        tally if shown.len() < found.len() => format!("{tally} (use --notes to show notes)"),
         tally => tally,
     };
     let missing = found.iter().any(|finding| finding.is_error() && is_admission(finding));
-    let missing = if missing { "; what is refused counts as missing for the rest" } else { "" };
+    let missing = if missing { "; rejected objects were treated as missing" } else { "" };
     let plural = if objects == 1 { "object" } else { "objects" };
     format!("{}{objects} {plural}: {summary}{missing}\n", diagnostics_text(&shown, paint))
 }
@@ -100,11 +100,12 @@ mod tests {
                 "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n"
             )
         };
-        let said = checked(&(0..250).map(route).collect::<String>());
-        assert_eq!(said.matches("error[PC0208]").count(), 201);
+        let messages = checked(&(0..250).map(route).collect::<String>());
+        assert_eq!(messages.matches("error[PC0208]").count(), 201);
         assert!(
-            said.contains("and 50 more: a string with an invalid format") && said.contains(" 250 errors"),
-            "{said}"
+            messages.contains("and 50 more: a string with an invalid format")
+                && messages.contains(" 250 errors"),
+            "{messages}"
         );
     }
 
@@ -115,9 +116,9 @@ mod tests {
                 "apiVersion: v1\nkind: Service\nmetadata: {{name: a}}\nspec: {{ports: [{{port: {port}}}]}}\n"
             )
         };
-        assert_eq!(checked(&service("80")), "1 object: 1 note (notes with --notes)\n");
+        assert_eq!(checked(&service("80")), "1 object: 1 note (use --notes to show notes)\n");
         let refused = checked(&service("'80'"));
-        let last = "\n0 objects: 1 error; what is refused counts as missing for the rest\n";
+        let last = "\n0 objects: 1 error; rejected objects were treated as missing\n";
         assert!(refused.ends_with(last), "{refused}");
     }
 }

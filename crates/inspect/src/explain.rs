@@ -24,86 +24,87 @@ use portcullis_model::{Action, ListenerFilters, Model};
 use portcullis_proxy::Reason;
 use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
-use explanation::{Answer, Refused};
-pub use l4::Question as ConnectionQuery;
-use listeners::Entrance;
-pub use query::{Question, QuestionError};
+use explanation::{Explanation, Rejection};
+pub use l4::ConnectionQuery;
+use listeners::ReachedPort;
+pub use query::{QueryError, RequestQuery};
 pub use report::{Query, Report};
 use text::text;
 
 /// Explains what happens to a request.
-fn explain(model: &Model, question: &Question) -> Answer {
-    let mut answer = Answer::to(question);
-    match follow(model, question, &mut answer) {
-        Ok(()) if question.is_grpc() => answer.tell_in_grpc(),
+fn explain(model: &Model, query: &RequestQuery) -> Explanation {
+    let mut explanation = Explanation::to(query);
+    match trace(model, query, &mut explanation) {
+        Ok(()) if query.is_grpc() => explanation.convert_to_grpc(),
         Ok(()) => {}
-        Err(refused) => {
-            if refused.may_be_a_slip() {
-                answer.nearest = nearest::misses(model, question, &answer);
+        Err(rejection) => {
+            if rejection.may_be_a_typo() {
+                explanation.nearest = nearest::misses(model, query, &explanation);
             }
-            answer.refuse(refused, question.is_grpc());
+            explanation.reject(rejection, query.is_grpc());
         }
     }
-    answer
+    explanation
 }
 
 /// Follows the request's path and records each step.
-fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(), Refused> {
-    let entrance = Entrance::find(model, question)?;
-    answer.address = Some(entrance.address.to_string());
-    let connection = entrance.connect(question, answer)?;
-    let host = question.host()?;
-    let path = question.canonical_path()?;
-    answer.request.path = path.clone().into_owned();
-    let table = entrance.listener(question, connection.as_deref(), &host, answer)?;
+fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> Result<(), Rejection> {
+    let reached_port = ReachedPort::find(model, query)?;
+    explanation.address = Some(reached_port.address.to_string());
+    let connection = reached_port.connect(query, explanation)?;
+    let host = query.host()?;
+    let path = query.canonical_path()?;
+    explanation.request.path = path.clone().into_owned();
+    let table = reached_port.listener(query, connection.as_deref(), &host, explanation)?;
     let listener = table.listener();
-    answer.meet_listener(listener);
+    explanation.set_listener(listener);
     let filtered;
-    let question = match &listener.filters {
+    let query = match &listener.filters {
         ListenerFilters::Fail(failure) => {
             let message = failure.message.as_ref().to_owned();
-            return Err(Refused::with(failure.status, failure.reason.into(), message));
+            return Err(Rejection::with(failure.status, failure.reason.into(), message));
         }
-        ListenerFilters::Ask(asked) if asked.is_empty() => question,
+        ListenerFilters::Ask(asked) if asked.is_empty() => query,
         ListenerFilters::Ask(asked) => {
-            answer.listener_filters = asked.iter().map(|auth| action::view_of_auth(auth, &path)).collect();
-            filtered = question.filtered(asked);
+            explanation.listener_filters =
+                asked.iter().map(|auth| action::view_of_auth(auth, &path)).collect();
+            filtered = query.filtered(asked);
             &filtered
         }
     };
-    let asked = || Request::new(&host, &path, question.query(), &question.method, &question.headers[..]);
-    let preflight = Preflight::of(&question.method, &question.headers[..])
-        .filter(|preflight| table.lookup(&asked().announced(*preflight)).is_some_and(answers_preflight));
+    let asked = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
+    let preflight = Preflight::of(&query.method, &query.headers[..])
+        .filter(|preflight| table.lookup(&asked().announced(*preflight)).is_some_and(handles_preflight));
     let request = preflight.map_or_else(asked, |preflight| asked().announced(preflight));
     let traced = table.lookup_traced(&request);
-    answer.candidates = candidates::of(&traced, table, &request);
-    let matched = traced.matched.ok_or_else(|| no_rule(table, answer.candidates.len()))?;
+    explanation.candidates = candidates::of(&traced, table, &request);
+    let matched = traced.matched.ok_or_else(|| no_rule(table, explanation.candidates.len()))?;
     if preflight.is_none() {
-        let ambiguous = |why: AmbiguousPath| Refused::with(400, Reason::AmbiguousPath, why.to_string());
+        let ambiguous = |why: AmbiguousPath| Rejection::with(400, Reason::AmbiguousPath, why.to_string());
         table.check_path(&request, matched.entry().rule()).map_err(ambiguous)?;
     }
-    answer.meet_rule(&matched);
-    action::note(model, question, listener, &matched, &request, answer);
+    explanation.set_rule(&matched);
+    action::record(model, query, listener, &matched, &request, explanation);
     if preflight.is_some() {
-        action::note_preflight(question, matched.entry().rule(), answer);
+        action::record_preflight(query, matched.entry().rule(), explanation);
     }
     Ok(())
 }
 
 /// Whether a rule responds to CORS preflight requests itself.
-fn answers_preflight(matched: Matched<'_, ()>) -> bool {
+fn handles_preflight(matched: Matched<'_, ()>) -> bool {
     let rule = matched.entry().rule();
     rule.cors().is_some() && !matches!(rule.action, Action::Fail(_))
 }
 
-fn no_rule(table: &ListenerTable<()>, rules: usize) -> Refused {
+fn no_rule(table: &ListenerTable<()>, rules: usize) -> Rejection {
     let listener = table.listener();
     let message = match (listener.routes.len() + listener.grpc_routes.len(), rules) {
         (0, _) => format!("no route is attached to listener {}", listener.id),
-        (_, 0) => format!("no route of listener {} has a hostname that takes the host", listener.id),
-        (_, _) => format!("no rule of listener {} takes the request", listener.id),
+        (_, 0) => format!("no route of listener {} has a hostname that matches the host", listener.id),
+        (_, _) => format!("no rule of listener {} matches the request", listener.id),
     };
-    Refused::with(404, Reason::NoRule, message)
+    Rejection::with(404, Reason::NoRule, message)
 }
 
 /// The name of a scheme in URLs.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller::{Failure, bootstrap};
+use portcullis_controller::{FatalError, bootstrap};
 use portcullis_files::Sources;
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
@@ -33,7 +33,7 @@ pub struct Offline {
     /// Their positions in files.
     pub(crate) sources: Sources,
     /// Parse and admission diagnostics.
-    pub refusals: Vec<Diagnostic>,
+    pub admission: Vec<Diagnostic>,
     /// The resolution of the accepted objects.
     pub resolver: Resolver,
 }
@@ -43,14 +43,14 @@ impl Offline {
     ///
     /// # Errors
     /// If the cluster cannot be reached, or listed within 30 seconds.
-    pub fn read_cluster(access: &ConnectOptions) -> Result<Self, Failure> {
+    pub fn read_cluster(access: &ConnectOptions) -> Result<Self, FatalError> {
         cluster::read(access)
     }
 
     /// Reads files and directories, for the engine that their GatewayClasses select.
     pub fn read(paths: &[PathBuf]) -> Self {
         Self::read_by(paths, |store| {
-            if names_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
+            if selects_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
         })
     }
 
@@ -64,7 +64,7 @@ impl Offline {
         let mut store = Store::new();
         store.apply(loaded.take_changes());
         let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
-        Self { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver }
+        Self { store, sources: loaded.sources, admission: loaded.diagnostics, resolver }
     }
 
     /// Reads a manifest through a temporary file, whose path is returned.
@@ -84,7 +84,7 @@ impl Offline {
     /// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
     /// diagnostic are omitted.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let references = References::new(&self.store, &self.refusals);
+        let references = References::new(&self.store, &self.admission);
         let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
         let mut resolved = without_consequences(resolved.collect(), &self.store);
         if self.resolver.engine().is_envoy() {
@@ -98,12 +98,12 @@ impl Offline {
             *count += 1;
             if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
         });
-        self.refusals.iter().cloned().chain(resolved).collect()
+        self.admission.iter().cloned().chain(resolved).collect()
     }
 }
 
 /// Whether any GatewayClass selects Envoy.
-fn names_envoy(store: &Store) -> bool {
+fn selects_envoy(store: &Store) -> bool {
     store.list(Kind::GatewayClass).any(|class| {
         matches!(class, Object::GatewayClass(class) if class.spec.controller_name.as_str() == ENVOY_CONTROLLER)
     })
@@ -116,7 +116,7 @@ mod tests {
     /// The error is reported on the EnvoyProxy, before any Envoy is started.
     #[test]
     fn an_invalid_bootstrap_is_rejected() {
-        let said = |bootstrap: &str| {
+        let messages = |bootstrap: &str| {
             let folder = tempfile::tempdir().unwrap();
             let file = folder.path().join("all.yaml");
             let proxy = format!(
@@ -132,10 +132,14 @@ mod tests {
             refused.map(|found| found.message.clone())
         };
         assert_eq!(
-            said("{type: Merge, value: 'node: {id: x}'}").as_deref(),
+            messages("{type: Merge, value: 'node: {id: x}'}").as_deref(),
             Some("spec.bootstrap: node is not to be changed")
         );
-        assert!(said("{type: Merge, value: '{'}").unwrap().starts_with("spec.bootstrap: value is no YAML: "));
-        assert_eq!(said("{type: Merge, value: 'stats_flush_interval: 3s'}"), None);
+        assert!(
+            messages("{type: Merge, value: '{'}")
+                .unwrap()
+                .starts_with("spec.bootstrap: value is not valid YAML: ")
+        );
+        assert_eq!(messages("{type: Merge, value: 'stats_flush_interval: 3s'}"), None);
     }
 }

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_controller::{Failure, bootstrap, metric_sinks};
+use portcullis_controller::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
 use portcullis_xds::{JsonError, ResourceType, Settings, Snapshot, Translator};
@@ -15,30 +15,30 @@ use serde_json::{Map, Value, json};
 use crate::{Offline, render};
 
 /// The engine-neutral model.
-pub fn to_model(paths: &[PathBuf]) -> Result<(Value, Offline), Failure> {
+pub fn to_model(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::read_for(Engine::native_from_files(), paths);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
-    Ok((json.map_err(|error| Failure::new(error.to_string()))?, offline))
+    Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
 }
 
 /// Envoy's xDS resources, with `port_offset` added to every listener port.
-pub fn to_xds(paths: &[PathBuf], port_offset: u16) -> Result<(Value, Offline), Failure> {
+pub fn to_xds(paths: &[PathBuf], port_offset: u16) -> Result<(Value, Offline), FatalError> {
     let offline = Offline::read_for(bootstrap::engine(), paths);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
-    Ok((json.map_err(|error| Failure::new(error.to_string()))?, offline))
+    Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
 }
 
 /// Envoy's bootstrap, wrapped in an EnvoyProxy.
-pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), Failure> {
+pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
     let (offline, engine) = (Offline::read_for(bootstrap::engine(), paths), bootstrap::engine());
     let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
     Ok((started_with(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
 }
 
 /// Wraps the bootstrap in an EnvoyProxy. Its socket paths are placeholders.
-fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, Failure> {
-    let written = render::yaml(&bootstrap::started_with(settings, sinks).map_err(Failure::new)?)?;
+fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, FatalError> {
+    let written = render::yaml(&bootstrap::started_with(settings, sinks).map_err(FatalError::new)?)?;
     Ok(json!({
         "apiVersion": "gateway.envoyproxy.io/v1alpha1",
         "kind": "EnvoyProxy",

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use portcullis_api::Diagnostic;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::Offline;
 use portcullis_inspect::render::{Paint, diagnostics_text};
 use portcullis_proxy::escape;
@@ -16,26 +16,26 @@ pub(crate) enum Outcome {
     /// No errors were found.
     Clean,
     /// The input has errors.
-    Refused,
+    Errors,
 }
 
 /// The exit code for errors in the input, and for runtime failures.
-const REFUSED: u8 = 1;
+const FAILURE: u8 = 1;
 /// The exit code for usage errors, the same as clap's.
 const USAGE: u8 = 2;
 
 /// Prints a fatal error to standard error, flushes the log and returns the exit code.
-pub(crate) fn code(result: Result<Outcome, Failure>) -> ExitCode {
+pub(crate) fn code(result: Result<Outcome, FatalError>) -> ExitCode {
     let code = match result {
         Ok(Outcome::Clean) => ExitCode::SUCCESS,
-        Ok(Outcome::Refused) => ExitCode::from(REFUSED),
+        Ok(Outcome::Errors) => ExitCode::from(FAILURE),
         Err(failure) => {
             let paint = Paint::stderr();
             logs::print_error(&format!("{}: {}\n", paint.error("error"), escape::line(&failure.to_string())));
-            if let Some(hint) = failure.remedy() {
+            if let Some(hint) = failure.hint_text() {
                 logs::print_error(&format!("  {}: {}\n", paint.hint("hint"), escape::line(hint)));
             }
-            ExitCode::from(if failure.is_usage() { USAGE } else { REFUSED })
+            ExitCode::from(if failure.is_usage() { USAGE } else { FAILURE })
         }
     };
     logs::flush();
@@ -45,7 +45,7 @@ pub(crate) fn code(result: Result<Outcome, Failure>) -> ExitCode {
 /// Prints the errors of objects that were rejected, and so are missing from the output. They go to standard error, which keeps
 /// standard output parseable.
 pub(crate) fn report_rejected(offline: Offline) -> Outcome {
-    let errors: Vec<Diagnostic> = offline.refusals.into_iter().filter(Diagnostic::is_error).collect();
+    let errors: Vec<Diagnostic> = offline.admission.into_iter().filter(Diagnostic::is_error).collect();
     output::print_error(&diagnostics_text(&errors, Paint::stderr()));
-    if errors.is_empty() { Outcome::Clean } else { Outcome::Refused }
+    if errors.is_empty() { Outcome::Clean } else { Outcome::Errors }
 }

@@ -3,7 +3,7 @@
 mod streams;
 
 use clap::{Args, ValueEnum};
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::render::Paint;
 use portcullis_proxy::escape;
 use tracing_subscriber::field::RecordFields;
@@ -42,15 +42,15 @@ pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 
 impl LogOptions {
     /// Initializes logging. Call it once.
-    pub(crate) fn start(&self) -> Result<Level, Failure> {
+    pub(crate) fn start(&self) -> Result<Level, FatalError> {
         let wanted = self.log.as_deref().unwrap_or("info");
         let filter = filter(wanted).map_err(|error| {
-            Failure::usage(format!("--log {wanted}: {error}"))
+            FatalError::usage(format!("--log {wanted}: {error}"))
                 .hint("for example --log info,portcullis_proxy=debug")
         })?;
         let (filter, level) = reload::Layer::new(filter);
         let log = Registry::default().with(filter);
-        streams::start().map_err(|error| Failure::new(format!("cannot start the log: {error}")))?;
+        streams::start().map_err(|error| FatalError::new(format!("cannot start the log: {error}")))?;
         let lines = fmt::layer().with_target(false);
         match self.log_format {
             LogFormat::Text => {
@@ -102,7 +102,7 @@ fn filter(text: &str) -> Result<EnvFilter, String> {
     if let Some(word) =
         words.filter(|word| !word.contains('=')).find(|word| word.parse::<LevelFilter>().is_err())
     {
-        return Err(format!("{word:?} is none of off, error, warn, info, debug and trace"));
+        return Err(format!("{word:?} is not one of off, error, warn, info, debug or trace"));
     }
     // Of two directives for the same target the later one wins.
     let directives: Vec<String> =
@@ -166,7 +166,7 @@ mod tests {
     fn a_bare_word_is_a_level() {
         assert_eq!(
             filter("inof").unwrap_err(),
-            r#""inof" is none of off, error, warn, info, debug and trace"#
+            r#""inof" is not one of off, error, warn, info, debug or trace"#
         );
         assert!(filter("portcullis_proxy").is_err());
         assert!(filter("info,portcullis_proxy=loud").is_err());

@@ -9,6 +9,6 @@ pub(crate) mod values;
 
 pub(crate) use cluster::AccessOptions;
 pub(crate) use data_plane::DataPlaneOptions;
-pub(crate) use fleet::{FleetEngine, FleetOptions, Placing};
+pub(crate) use fleet::{DataPlaneMode, EngineName, FleetOptions};
 pub(crate) use locality::LocalityOptions;
 pub(crate) use upstreams::UpstreamOptions;

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write};
 
 use clap::ValueEnum;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::render::{Paint, yaml};
 use portcullis_proxy::escape;
 use serde_json::Value;
@@ -16,7 +16,7 @@ pub(crate) enum Output {
 }
 
 /// Writes lines of text to standard output. Their renderer has to escape line breaks within values.
-pub(crate) fn print(text: &str) -> Result<(), Failure> {
+pub(crate) fn print(text: &str) -> Result<(), FatalError> {
     print_verbatim(&Paint::stdout().sanitize(text))
 }
 
@@ -26,22 +26,22 @@ pub(crate) fn print_error(text: &str) {
 }
 
 /// Writes text that is already escaped, or trusted, to standard output. A closed pipe (`| head`) is not an error.
-pub(crate) fn print_verbatim(text: &str) -> Result<(), Failure> {
+pub(crate) fn print_verbatim(text: &str) -> Result<(), FatalError> {
     let mut stdout = std::io::stdout().lock();
     match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(Failure::new(format!("cannot write to standard output: {error}")))
+            Err(FatalError::new(format!("cannot write to standard output: {error}")))
         }
         _ => Ok(()),
     }
 }
 
 /// Writes a value as indented JSON with a final newline.
-pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
+pub(crate) fn print_json(value: &Value) -> Result<(), FatalError> {
     print_verbatim(&escape::json(&format!("{value:#}\n")))
 }
 
 /// Writes a value as YAML.
-pub(crate) fn print_yaml(value: &Value) -> Result<(), Failure> {
+pub(crate) fn print_yaml(value: &Value) -> Result<(), FatalError> {
     print_verbatim(&yaml(value)?)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portcullis_model::UpstreamScope;
 
-use super::Translation;
+use super::FleetEngine;
 
 /// Where the addresses of Gateways come from.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct AddressConfig {
 #[derive(Debug)]
 pub struct FleetConfig {
     /// The engine of the proxies.
-    pub engine: Translation,
+    pub engine: FleetEngine,
     /// The addresses that backends may have.
     pub upstreams: UpstreamScope,
     /// Where the xDS server listens.

@@ -23,60 +23,60 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep_until;
 
 use super::FleetConfig;
-use crate::Failure;
-use crate::envoy::log_refusal;
-use crate::nacks::{Complaints, Refusals, object};
+use crate::FatalError;
+use crate::envoy::log_nack;
+use crate::nacks::{NackMessages, Nacks, object_key};
 use crate::reconciler::DataPlane;
-pub(super) use acks::ABSENCE;
-use acks::Heard;
-pub(super) use objects::Objects;
-use peer_nacks::Hearsay;
-use server_tls::{Keeper, Trust};
-use translation::Translating;
-pub use translation::Translation;
+use acks::FleetAckState;
+pub(super) use acks::RECONNECT_GRACE;
+pub(super) use objects::FleetObjects;
+use peer_nacks::PeerNackStore;
+use server_tls::{CaManager, TlsReceiver};
+pub use translation::FleetEngine;
+use translation::FleetTranslator;
 
 /// The xDS server for all fleets.
 pub(super) struct Fleets {
     server: Server,
-    translation: Translation,
+    translation: FleetEngine,
     state: Arc<Mutex<State>>,
     /// Notified when the next absence deadline may have moved earlier.
-    awaited: Arc<Notify>,
+    deadline_changed: Arc<Notify>,
 }
 
 struct State {
-    fleets: HashMap<Origin, Served>,
-    heard: Heard,
-    refusals: Refusals,
+    fleets: HashMap<Origin, PublishedFleet>,
+    acks: FleetAckState,
+    nacks: Nacks,
     /// The NACKs of this controller's proxies, to share with other controllers.
-    refused_here: watch::Sender<Complaints>,
+    local_nacks: watch::Sender<NackMessages>,
     changes: UnboundedSender<Vec<Change>>,
 }
 
 /// The last model published for a fleet, and its translator.
-struct Served {
+struct PublishedFleet {
     name: Arc<str>,
-    translating: Translating,
+    translator: FleetTranslator,
     ports: Arc<Ports>,
     model: Arc<Model>,
 }
 
 impl Fleets {
     /// Starts with no fleets. The receiver gets the reports derived from the proxies' ACKs and NACKs.
-    pub(super) fn new(translation: Translation) -> (Arc<Self>, UnboundedReceiver<Vec<Change>>) {
+    pub(super) fn new(translation: FleetEngine) -> (Arc<Self>, UnboundedReceiver<Vec<Change>>) {
         let (server, events) = Server::new();
         let (changes, receiver) = unbounded_channel();
         let state = State {
             fleets: HashMap::new(),
-            heard: Heard::new(Instant::now()),
-            refusals: Refusals::default(),
-            refused_here: watch::Sender::default(),
+            acks: FleetAckState::new(Instant::now()),
+            nacks: Nacks::default(),
+            local_nacks: watch::Sender::default(),
             changes,
         };
         let state = Arc::new(Mutex::new(state));
-        let awaited = Arc::new(Notify::new());
-        tokio::spawn(listen(events, Arc::clone(&state), Arc::clone(&awaited)));
-        (Arc::new(Self { server, translation, state, awaited }), receiver)
+        let deadline_changed = Arc::new(Notify::new());
+        tokio::spawn(process_events(events, Arc::clone(&state), Arc::clone(&deadline_changed)));
+        (Arc::new(Self { server, translation, state, deadline_changed }), receiver)
     }
 
     /// Starts the xDS server, which accepts proxies once its certificates are available, and the writer of the
@@ -87,28 +87,28 @@ impl Fleets {
         controllers: Vec<Arc<str>>,
         client: Client,
         leading: watch::Receiver<bool>,
-    ) -> Result<Objects, Failure> {
+    ) -> Result<FleetObjects, FatalError> {
         let trust = match &config.certificates {
             Some(folder) => server_tls::follow_files(folder)?,
             None => {
                 let secret = &config.ca_secret;
                 let secret = ManagedSecret::new(client.clone(), &secret.namespace, &secret.name);
-                Keeper::start(secret, leading.clone(), config.ca_overlap)
+                CaManager::start(secret, leading.clone(), config.ca_overlap)
             }
         };
         let address = config.listen;
         let listener = TcpListener::bind(address).await.map_err(|error| {
-            Failure::new(format!("cannot listen on {address}: {error}"))
+            FatalError::new(format!("cannot listen on {address}: {error}"))
                 .hint("choose another address with --xds-listen")
         })?;
-        tracing::info!(%address, "proxies are served");
+        tracing::info!(%address, "xDS server listening");
         tokio::spawn(serve(self.server.clone(), listener, trust.clone()));
 
-        Ok(Objects::start(config, controllers, client, leading, trust))
+        Ok(FleetObjects::start(config, controllers, client, leading, trust))
     }
 
     /// Exchanges NACKs with the other controllers.
-    pub(super) fn share_refusals(
+    pub(super) fn share_nacks(
         self: &Arc<Self>,
         config: &FleetConfig,
         client: Client,
@@ -117,21 +117,23 @@ impl Fleets {
     ) {
         let beside = &config.ca_secret;
         let secret = ManagedSecret::new(client, &beside.namespace, &format!("{}-refusals", beside.name));
-        let hearsay = Hearsay { secret, identity, leading, here: self.state().refused_here.subscribe() };
+        let peer_nacks =
+            PeerNackStore { secret, identity, leading, here: self.state().local_nacks.subscribe() };
         let fleets = Arc::clone(self);
-        tokio::spawn(hearsay.run(move |elsewhere| {
+        tokio::spawn(peer_nacks.run(move |elsewhere| {
             let mut state = fleets.state();
-            let changes = state.refusals.hear_of(elsewhere);
-            state.tell(changes);
+            let changes = state.nacks.set_peer_nacks(elsewhere);
+            state.send(changes);
         }));
     }
 
     /// Records the observed status of a fleet's Kubernetes objects. Returns the reports that changed.
-    pub(super) fn see(&self, news: &FleetStatus) -> Vec<Change> {
+    pub(super) fn observe(&self, status: &FleetStatus) -> Vec<Change> {
         let mut state = self.state();
-        let told = state.heard.see(&identity::name(&news.fleet), news.awaits.as_ref(), Instant::now());
-        self.awaited.notify_one();
-        std::iter::once(objects::reached(news)).chain(told).collect()
+        let reports =
+            state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
+        self.deadline_changed.notify_one();
+        std::iter::once(objects::addresses_change(status)).chain(reports).collect()
     }
 
     /// Disconnects all proxies. They keep serving their current configuration.
@@ -146,15 +148,15 @@ impl Fleets {
 }
 
 /// Serves once certificates are available. Proxies that connect earlier retry.
-async fn serve(server: Server, listener: TcpListener, mut trust: Trust) {
+async fn serve(server: Server, listener: TcpListener, mut trust: TlsReceiver) {
     let Ok(Some(first)) = trust.wait_for(Option::is_some).await.map(|trusted| trusted.clone()) else {
         return;
     };
-    let (tell, tls) = watch::channel(Arc::clone(&first.server));
+    let (send, tls) = watch::channel(Arc::clone(&first.server));
     let follow = async move {
         while trust.changed().await.is_ok() {
             if let Some(trusted) = &*trust.borrow_and_update() {
-                tell.send_replace(Arc::clone(&trusted.server));
+                send.send_replace(Arc::clone(&trusted.server));
             }
         }
         pending::<()>().await; // keep the last certificates
@@ -178,15 +180,15 @@ impl DataPlane for Fleets {
             let Some(served) = state.fleets.remove(&fleet) else { continue };
             // Its proxies keep their configuration until they are terminated.
             self.server.withdraw(&Audience::Cluster(Arc::clone(&served.name)));
-            changes.extend(state.heard.withdraw(&served.name));
-            changes.extend(state.refusals.publish(Some(&served.name), None));
-            changes.extend(state.refusals.limit(&served.name, Vec::new()));
+            changes.extend(state.acks.withdraw(&served.name));
+            changes.extend(state.nacks.publish(Some(&served.name), None));
+            changes.extend(state.nacks.set_over_limit(&served.name, Vec::new()));
         }
         for (fleet, ports) in model.fleets.iter() {
             changes.extend(self.publish(&mut state, fleet, ports, model, now));
         }
-        self.awaited.notify_one();
-        state.tell(changes);
+        self.deadline_changed.notify_one();
+        state.send(changes);
     }
 }
 
@@ -200,14 +202,14 @@ impl Fleets {
         model: &Arc<Model>,
         now: Instant,
     ) -> Vec<Change> {
-        let (Some(own), Some(owner)) = (model.of_fleet(fleet), object(fleet)) else { return Vec::new() };
+        let (Some(own), Some(owner)) = (model.of_fleet(fleet), object_key(fleet)) else { return Vec::new() };
         let served = state.fleets.entry(fleet.clone());
         let mut is_new = false;
         let served = served.or_insert_with(|| {
             is_new = true;
-            Served {
+            PublishedFleet {
                 name: identity::name(&owner).into(),
-                translating: self.translation.begin(),
+                translator: self.translation.begin(),
                 ports: Arc::clone(ports),
                 model: Arc::clone(model),
             }
@@ -219,31 +221,31 @@ impl Fleets {
             return Vec::new();
         }
         (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
-        let over_limit = served.translating.over_limit(&own);
-        let snapshot = Arc::new(served.translating.update(&Arc::new(own)));
+        let over_limit = served.translator.over_limit(&own);
+        let snapshot = Arc::new(served.translator.update(&Arc::new(own)));
         let name = Arc::clone(&served.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation = self.server.publish(audience, Arc::clone(&snapshot));
-        let mut changes = state.refusals.publish(Some(&name), Some(&snapshot));
-        changes.extend(state.refusals.limit(&name, over_limit));
-        changes.extend(state.heard.publish((&name, &owner), (generation, &snapshot), now));
+        let mut changes = state.nacks.publish(Some(&name), Some(&snapshot));
+        changes.extend(state.nacks.set_over_limit(&name, over_limit));
+        changes.extend(state.acks.publish((&name, &owner), (generation, &snapshot), now));
         changes
     }
 }
 
 impl State {
-    fn hear(&mut self, event: &Event) {
-        log_refusal(event);
-        let mut changes = self.heard.hear(event, Instant::now());
-        changes.extend(self.refusals.hear(event));
-        self.tell(changes);
+    fn handle_event(&mut self, event: &Event) {
+        log_nack(event);
+        let mut changes = self.acks.handle_event(event, Instant::now());
+        changes.extend(self.nacks.handle_event(event));
+        self.send(changes);
     }
 
     /// Sends changes to the control loop, which may have ended, and NACKs to other controllers.
-    fn tell(&self, changes: Vec<Change>) {
-        let here = self.refusals.here();
-        if *self.refused_here.borrow() != here {
-            self.refused_here.send_replace(here);
+    fn send(&self, changes: Vec<Change>) {
+        let here = self.nacks.local();
+        if *self.local_nacks.borrow() != here {
+            self.local_nacks.send_replace(here);
         }
         if !changes.is_empty() {
             let _ = self.changes.send(changes);
@@ -252,20 +254,24 @@ impl State {
 }
 
 /// Converts xDS events and absence timeouts to store changes.
-async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, awaited: Arc<Notify>) {
+async fn process_events(
+    mut events: UnboundedReceiver<Event>,
+    state: Arc<Mutex<State>>,
+    deadline_changed: Arc<Notify>,
+) {
     let locked = || state.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
-        let next = locked().heard.next();
+        let next = locked().acks.next();
         tokio::select! {
             event = events.recv() => match event {
-                Some(event) => locked().hear(&event),
+                Some(event) => locked().handle_event(&event),
                 None => return,
             },
-            () = awaited.notified() => {}
+            () = deadline_changed.notified() => {}
             () = until(next) => {
                 let mut state = locked();
-                let changes = state.heard.late(Instant::now());
-                state.tell(changes);
+                let changes = state.acks.expire(Instant::now());
+                state.send(changes);
             }
         }
     }

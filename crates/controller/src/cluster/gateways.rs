@@ -12,11 +12,11 @@ use portcullis_store::{Change, ChangeSet, Report, Store};
 use tokio::sync::watch;
 
 use super::AddressConfig;
-use crate::reconciler::Control;
+use crate::reconciler::Reconciler;
 
 /// Allocates addresses and maintains the Services.
 pub(super) struct Gateways {
-    allotment: Option<AddressAllocator>,
+    allocator: Option<AddressAllocator>,
     published: Option<watch::Receiver<Option<Report>>>,
     node: Vec<std::net::IpAddr>,
     in_cluster: ClusterIpTracker,
@@ -36,9 +36,9 @@ impl Gateways {
         let ours = || controllers.to_vec();
 
         let pool = &config.pool;
-        let allotment =
+        let allocator =
             (!pool.is_empty()).then(|| AddressAllocator::new(AddressPool::new(pool.clone()), ours()));
-        let node = match (&allotment, config.node.is_empty()) {
+        let node = match (&allocator, config.node.is_empty()) {
             // With a pool there is no fallback: a Gateway without an allocation has no address.
             (Some(_), _) => Vec::new(),
             (None, false) => config.node.clone(),
@@ -50,11 +50,11 @@ impl Gateways {
             follow_published(client.clone(), (&service.namespace, &service.name), node.clone())
         });
         let services = (!has_fleets).then(|| ServiceWriter::new(client, ours(), leading.clone()));
-        Self { allotment, published, node, in_cluster: ClusterIpTracker::new(ours()), services, leading }
+        Self { allocator, published, node, in_cluster: ClusterIpTracker::new(ours()), services, leading }
     }
 
     /// The address reports to start with.
-    pub(super) fn beginning(&self) -> Vec<Change> {
+    pub(super) fn initial_reports(&self) -> Vec<Change> {
         let node = Report::DefaultAddresses(self.node.as_slice().into());
         // Gateways have no address until the published Service has been read.
         let published = self.published.is_some().then(|| Report::Published([].into()));
@@ -63,10 +63,10 @@ impl Gateways {
 
     /// The next addresses of the published Service. Never completes without one.
     pub(super) async fn published(&mut self) -> Report {
-        while let Some(told) = &mut self.published {
-            if told.changed().await.is_err() {
+        while let Some(receiver) = &mut self.published {
+            if receiver.changed().await.is_err() {
                 self.published = None;
-            } else if let Some(report) = told.borrow_and_update().clone() {
+            } else if let Some(report) = receiver.borrow_and_update().clone() {
                 return report;
             }
         }
@@ -74,37 +74,37 @@ impl Gateways {
     }
 
     /// Records the addresses in observed statuses. Returns whether they changed.
-    pub(super) fn see(&mut self, seen: &[Observation]) -> bool {
-        self.allotment.as_mut().is_some_and(|allotment| allotment.observe(seen))
+    pub(super) fn observe(&mut self, seen: &[Observation]) -> bool {
+        self.allocator.as_mut().is_some_and(|allocator| allocator.observe(seen))
     }
 
     /// The changes in address allocation, by this controller or by the cluster.
-    pub(super) fn allot(&mut self, store: &Store, changes: &ChangeSet, anew: bool) -> Vec<Change> {
+    pub(super) fn allocate(&mut self, store: &Store, changes: &ChangeSet, resync: bool) -> Vec<Change> {
         let leads = *self.leading.borrow();
-        let mut allotted = match &mut self.allotment {
-            Some(allotment) if anew || AddressAllocator::is_affected_by(changes) => {
-                allotment.update(store, leads)
+        let mut allocated = match &mut self.allocator {
+            Some(allocator) if resync || AddressAllocator::is_affected_by(changes) => {
+                allocator.update(store, leads)
             }
             _ => Vec::new(),
         };
-        if anew || ClusterIpTracker::is_affected_by(changes) {
-            allotted.extend(self.in_cluster.update(store));
+        if resync || ClusterIpTracker::is_affected_by(changes) {
+            allocated.extend(self.in_cluster.update(store));
         }
-        allotted
+        allocated
     }
 
     /// Brings the Services up to date.
-    pub(super) fn expose(&mut self, control: &Control, changes: &ChangeSet, anew: bool) {
+    pub(super) fn expose(&mut self, reconciler: &Reconciler, changes: &ChangeSet, resync: bool) {
         if let Some(services) =
-            self.services.as_mut().filter(|services| anew || services.is_affected_by(changes))
+            self.services.as_mut().filter(|services| resync || services.is_affected_by(changes))
         {
-            services.update(control.store(), &|set| is_accepted(control, set));
+            services.update(reconciler.store(), &|set| is_accepted(reconciler, set));
         }
     }
 }
 
 /// Whether a ListenerSet is accepted.
-pub(super) fn is_accepted(control: &Control, set: &ObjectKey) -> bool {
-    let Some(Status::ListenerSet(status)) = control.status(set) else { return false };
+pub(super) fn is_accepted(reconciler: &Reconciler, set: &ObjectKey) -> bool {
+    let Some(Status::ListenerSet(status)) = reconciler.status(set) else { return false };
     verdict(&status.conditions, "Accepted") == Some(&ConditionStatus::True)
 }

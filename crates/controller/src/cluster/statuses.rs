@@ -15,12 +15,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::conditions::status_json;
-use crate::reconciler::Control;
-use deferred::Unsure;
+use crate::reconciler::Reconciler;
+use deferred::Deferred;
 
 /// How long a status that is about to change is deferred. The proxy reports within milliseconds, and a restarted
 /// controller should not rewrite statuses that are already correct.
-const PATIENCE: Duration = Duration::from_secs(1);
+const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 
 /// Feeds desired and observed statuses to the status writer.
 pub(super) struct Statuses {
@@ -28,7 +28,7 @@ pub(super) struct Statuses {
     /// The objects observed since the last update of desired statuses.
     seen: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
-    unsure: Unsure,
+    deferred: Deferred,
     /// The end of the period in which proxies may still be reconnecting.
     expected: Instant,
 }
@@ -44,27 +44,27 @@ impl Statuses {
     ) -> Self {
         let writer = StatusWriter::start(client, controllers, leading);
         let expected = Instant::now() + absence;
-        Self { writer, seen: BTreeSet::new(), unsure: Unsure::default(), expected }
+        Self { writer, seen: BTreeSet::new(), deferred: Deferred::default(), expected }
     }
 
     /// Records the statuses that the API server holds.
-    pub(super) fn see(&mut self, seen: Vec<Observation>) {
+    pub(super) fn observe(&mut self, seen: Vec<Observation>) {
         self.seen.extend(seen.iter().map(|seen| seen.key.clone()));
         self.writer.observe(seen);
     }
 
     /// Sets the desired status of the objects that were observed or changed. An observed object without a desired
     /// status may still carry one that we wrote earlier.
-    pub(super) fn want(&mut self, control: &Control, judged: BTreeSet<ObjectKey>) {
+    pub(super) fn update_desired(&mut self, reconciler: &Reconciler, changed_objects: BTreeSet<ObjectKey>) {
         let mut objects = std::mem::take(&mut self.seen);
-        objects.extend(judged);
+        objects.extend(changed_objects);
         let now = Instant::now();
         let mut wanted = Vec::with_capacity(objects.len());
         for object in objects {
-            let status = control.status(&object);
+            let status = reconciler.status(&object);
             if !status.is_some_and(awaits_the_proxy) {
-                self.unsure.settle(&object);
-            } else if self.unsure.keeps_back(&object, now, (now + PATIENCE).max(self.expected)) {
+                self.deferred.finish(&object);
+            } else if self.deferred.defers(&object, now, (now + MAX_DEFERRAL).max(self.expected)) {
                 continue;
             }
             wanted.push((object, status.map(|status| PackedJson::new(&status_json(status)))));
@@ -76,11 +76,11 @@ impl Statuses {
 
     /// Waits until a deferral expires, and returns the objects whose status must now be written as it is.
     pub(super) async fn overdue(&self) -> BTreeSet<ObjectKey> {
-        match self.unsure.next() {
+        match self.deferred.next() {
             Some(next) => sleep_until(next).await,
             None => return pending().await,
         }
-        self.unsure.overdue(Instant::now())
+        self.deferred.overdue(Instant::now())
     }
 }
 

@@ -11,43 +11,43 @@ use portcullis_model::Transport;
 use portcullis_store::{Bucket, Change, ChangeSet, SERVICE_NAME, Store};
 use tokio::task::AbortHandle;
 
-use super::handler::{EchoAnswers, StandsFor};
+use super::handler::{EchoHandler, ServiceIdentity};
 use super::udp;
-use crate::Failure;
+use crate::FatalError;
 use crate::address::reachable;
 
 /// The label that marks the EndpointSlices created here, and its value.
 const MANAGED_BY: (&str, &str) = ("endpointslice.kubernetes.io/managed-by", "echo.portcullis.dev");
 
 /// Echo servers, one for each port of each Service without endpoints.
-pub(crate) struct StandIns {
+pub(crate) struct EchoBackends {
     address: SocketAddr,
-    standing: BTreeMap<ObjectKey, BTreeMap<Served, Standing>>,
+    servers: BTreeMap<ObjectKey, BTreeMap<ServicePort, EchoServer>>,
 }
 
 /// The protocol and number of a Service port.
-type Served = (Transport, u16);
+type ServicePort = (Transport, u16);
 
 /// A running echo server. Dropping it stops the server.
-struct Standing {
+struct EchoServer {
     address: SocketAddr,
     task: AbortHandle,
 }
 
-impl Drop for Standing {
+impl Drop for EchoServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl StandIns {
+impl EchoBackends {
     /// The servers will listen on this address. If its port is not 0, they use consecutive ports from there.
     pub(crate) fn on(address: SocketAddr) -> Self {
-        Self { address, standing: BTreeMap::new() }
+        Self { address, servers: BTreeMap::new() }
     }
 
     /// Whether the changes can affect which Services need an echo backend.
-    pub(crate) fn concerns(changes: &ChangeSet) -> bool {
+    pub(crate) fn is_affected_by(changes: &ChangeSet) -> bool {
         changes.objects.iter().any(|key| matches!(key.kind, Kind::Service | Kind::EndpointSlice))
     }
 
@@ -58,18 +58,18 @@ impl StandIns {
 
     /// Starts and stops servers so that exactly the Services without endpoints have them. Returns the EndpointSlice
     /// changes.
-    pub(crate) async fn adjust(&mut self, store: &Store) -> Result<Vec<Change>, Failure> {
+    pub(crate) async fn sync(&mut self, store: &Store) -> Result<Vec<Change>, FatalError> {
         let services: BTreeMap<ObjectKey, &Service> =
-            store.list(Kind::Service).filter_map(needy(store)).collect();
+            store.list(Kind::Service).filter_map(without_endpoints(store)).collect();
         let mut changes = Vec::new();
         let gone: Vec<ObjectKey> =
-            self.standing.keys().filter(|service| !services.contains_key(*service)).cloned().collect();
+            self.servers.keys().filter(|service| !services.contains_key(*service)).cloned().collect();
         for service in gone {
-            self.standing.remove(&service);
+            self.servers.remove(&service);
             changes.push(Change::Remove(slice_key(&service)));
         }
         for (key, service) in services {
-            if self.stand_for(&key, service).await? {
+            if self.sync_service(&key, service).await? {
                 changes.push(Change::Put(self.slice(&key, service).into()));
             }
         }
@@ -78,27 +78,31 @@ impl StandIns {
 
     /// The number of ports that have an echo backend.
     pub(crate) fn count(&self) -> usize {
-        self.standing.values().map(BTreeMap::len).sum()
+        self.servers.values().map(BTreeMap::len).sum()
     }
 
     /// Runs one server for each port of a Service. Returns whether anything changed.
-    async fn stand_for(&mut self, key: &ObjectKey, service: &Service) -> Result<bool, Failure> {
-        let wanted: BTreeSet<Served> = ports(service).map(|(_, port)| port).collect();
-        let known = self.standing.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
+    async fn sync_service(&mut self, key: &ObjectKey, service: &Service) -> Result<bool, FatalError> {
+        let wanted: BTreeSet<ServicePort> = ports(service).map(|(_, port)| port).collect();
+        let known = self.servers.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
         if wanted == known {
             return Ok(false);
         }
         for port in wanted.difference(&known) {
-            let standing = self.start(key, *port).await?;
-            self.standing.entry(key.clone()).or_default().insert(*port, standing);
+            let servers = self.start(key, *port).await?;
+            self.servers.entry(key.clone()).or_default().insert(*port, servers);
         }
-        if let Some(ports) = self.standing.get_mut(key) {
+        if let Some(ports) = self.servers.get_mut(key) {
             ports.retain(|port, _| wanted.contains(port));
         }
         Ok(true)
     }
 
-    async fn start(&mut self, key: &ObjectKey, (transport, port): Served) -> Result<Standing, Failure> {
+    async fn start(
+        &mut self,
+        key: &ObjectKey,
+        (transport, port): ServicePort,
+    ) -> Result<EchoServer, FatalError> {
         let at = self.address;
         if at.port() != 0 {
             self.address.set_port(at.port().saturating_add(1));
@@ -107,23 +111,23 @@ impl StandIns {
             Transport::Tcp => {
                 let listener = super::bind(at).await?;
                 let service = format!("{}/{}", key.namespace, key.name);
-                let answers = EchoAnswers { stands_for: Some(StandsFor { service, port }) };
-                (listener.local_addr(), tokio::spawn(super::serve(listener, answers)))
+                let handler = EchoHandler { identity: Some(ServiceIdentity { service, port }) };
+                (listener.local_addr(), tokio::spawn(super::serve(listener, handler)))
             }
             Transport::Udp => {
                 let socket = udp::bind(at).await?;
                 (socket.local_addr(), tokio::spawn(udp::serve(socket)))
             }
         };
-        let address = address.map_err(|error| Failure::new(error.to_string()))?;
-        Ok(Standing { address, task: task.abort_handle() })
+        let address = address.map_err(|error| FatalError::new(error.to_string()))?;
+        Ok(EchoServer { address, task: task.abort_handle() })
     }
 
     /// The EndpointSlice that points to a Service's echo servers.
     fn slice(&self, key: &ObjectKey, service: &Service) -> EndpointSlice {
-        let standing = self.standing.get(key);
+        let servers = self.servers.get(key);
         let ports = ports(service).filter_map(|(name, served)| {
-            let address = standing.and_then(|ports| ports.get(&served))?.address;
+            let address = servers.and_then(|ports| ports.get(&served))?.address;
             let protocol = if served.0 == Transport::Udp { "UDP" } else { "TCP" };
             let (port, protocol) = (Some(i32::from(address.port())), Some(protocol.to_owned()));
             Some(EndpointPort { name, port, protocol, ..EndpointPort::default() })
@@ -146,7 +150,7 @@ impl StandIns {
 }
 
 /// Selects Services that can have endpoints but have none other than echo backends.
-fn needy(store: &Store) -> impl Fn(&Object) -> Option<(ObjectKey, &Service)> {
+fn without_endpoints(store: &Store) -> impl Fn(&Object) -> Option<(ObjectKey, &Service)> {
     move |object| {
         let Object::Service(service) = object else { return None };
         let spec = service.spec.as_ref()?;
@@ -155,7 +159,7 @@ fn needy(store: &Store) -> impl Fn(&Object) -> Option<(ObjectKey, &Service)> {
         }
         let key = object.key();
         let others = Bucket::endpoints_of(key.clone());
-        let has_endpoints = store.bucket(&others).any(|slice| !StandIns::owns(slice) && !is_empty(slice));
+        let has_endpoints = store.bucket(&others).any(|slice| !EchoBackends::owns(slice) && !is_empty(slice));
         (!has_endpoints).then_some((key, &**service))
     }
 }
@@ -168,7 +172,7 @@ fn is_empty(slice: &Object) -> bool {
 }
 
 /// A Service's TCP and UDP ports, with their names.
-fn ports(service: &Service) -> impl Iterator<Item = (Option<String>, Served)> {
+fn ports(service: &Service) -> impl Iterator<Item = (Option<String>, ServicePort)> {
     let ports = service.spec.iter().filter_map(|spec| spec.ports.as_ref()).flatten();
     ports.filter_map(|port| {
         let transport = match port.protocol.as_deref() {

@@ -7,11 +7,11 @@ use http::header::HOST;
 use portcullis_http_server::{Handler, Request, Response, response};
 use serde::Serialize;
 
-use super::query::Wish;
+use super::query::EchoQuery;
 
 /// The Service port that an echo backend stands in for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct StandsFor {
+pub(crate) struct ServiceIdentity {
     /// `namespace/name`.
     pub(crate) service: String,
     /// The Service's port.
@@ -20,9 +20,9 @@ pub(crate) struct StandsFor {
 
 /// Responds to each request with a description of it.
 #[derive(Debug, Default)]
-pub(crate) struct EchoAnswers {
+pub(crate) struct EchoHandler {
     /// The Service that it stands in for, if any.
-    pub(crate) stands_for: Option<StandsFor>,
+    pub(crate) identity: Option<ServiceIdentity>,
 }
 
 /// A request as it was received.
@@ -30,7 +30,7 @@ pub(crate) struct EchoAnswers {
 #[serde(rename_all = "camelCase")]
 struct Echoed<'a> {
     #[serde(flatten)]
-    stands_for: Option<&'a StandsFor>,
+    identity: Option<&'a ServiceIdentity>,
     method: String,
     path: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,25 +54,25 @@ enum Values {
     Many(Vec<String>),
 }
 
-impl Handler for EchoAnswers {
+impl Handler for EchoHandler {
     async fn handle(&self, request: Request) -> Response {
-        let wish = Wish::of(request.head.uri.query().unwrap_or_default());
-        if !wish.delay.is_zero() {
-            tokio::time::sleep(wish.delay).await;
+        let query = EchoQuery::of(request.head.uri.query().unwrap_or_default());
+        if !query.delay.is_zero() {
+            tokio::time::sleep(query.delay).await;
         }
         let mut body = serde_json::to_vec_pretty(&self.echo(&request)).unwrap_or_default();
         body.push(b'\n');
-        response(wish.status, "application/json", body)
+        response(query.status, "application/json", body)
     }
 }
 
-impl EchoAnswers {
+impl EchoHandler {
     fn echo(&self, request: &Request) -> Echoed<'_> {
         let Request { head, body, body_bytes, trailers, remote } = request;
         let host_header = || head.headers.get(HOST).map(|host| text(host.as_bytes()));
         let has_body = *body_bytes > 0;
         Echoed {
-            stands_for: self.stands_for.as_ref(),
+            identity: self.identity.as_ref(),
             method: head.method.to_string(),
             path: head.uri.path().to_owned(),
             query: head.uri.query().map(str::to_owned),
@@ -127,8 +127,8 @@ mod tests {
 
     #[test]
     fn the_response_describes_the_request() {
-        let echo = EchoAnswers { stands_for: Some(StandsFor { service: "shop/cart".into(), port: 80 }) };
-        let asked = request(
+        let echo = EchoHandler { identity: Some(ServiceIdentity { service: "shop/cart".into(), port: 80 }) };
+        let received = request(
             http::Request::post("/a%20b?x=1&x=2")
                 .header("Host", "shop.test:81")
                 .header("Accept", "a")
@@ -137,7 +137,7 @@ mod tests {
             b"hi",
         );
         assert_eq!(
-            serde_json::to_value(echo.echo(&asked)).unwrap(),
+            serde_json::to_value(echo.echo(&received)).unwrap(),
             json!({
                 "service": "shop/cart", "port": 80,
                 "method": "POST", "path": "/a%20b", "query": "x=1&x=2", "host": "shop.test:81",
@@ -151,7 +151,7 @@ mod tests {
     fn a_standalone_echo_names_no_service() {
         let plain = request(http::Request::get("/").header("Host", "a"), b"");
         assert_eq!(
-            serde_json::to_value(EchoAnswers::default().echo(&plain)).unwrap(),
+            serde_json::to_value(EchoHandler::default().echo(&plain)).unwrap(),
             json!({"method": "GET", "path": "/", "host": "a", "headers": {"host": "a"}, "remote": "192.0.2.1:5555"})
         );
     }

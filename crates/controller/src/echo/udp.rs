@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 
 use tokio::net::UdpSocket;
 
-use crate::Failure;
+use crate::FatalError;
 
 /// The largest datagram, in bytes.
 const DATAGRAM: usize = 65_535;
 
 /// Binds the socket.
-pub(super) async fn bind(address: SocketAddr) -> Result<UdpSocket, Failure> {
+pub(super) async fn bind(address: SocketAddr) -> Result<UdpSocket, FatalError> {
     UdpSocket::bind(address).await.map_err(|error| {
-        Failure::new(format!("cannot receive at {address}: {error}")).hint("choose another address")
+        FatalError::new(format!("cannot listen on {address}/udp: {error}")).hint("choose another address")
     })
 }
 

@@ -10,29 +10,28 @@ use serde_json::Value;
 
 /// The Envoy engine for file mode.
 pub fn engine() -> Engine {
-    judging(Engine::envoy_from_files())
+    with_validation(Engine::envoy_from_files())
 }
 
 /// Makes `engine` reject an EnvoyProxy whose bootstrap is invalid.
-pub fn judging(engine: Engine) -> Engine {
-    engine.judging_bootstraps(BootstrapJudge(|wanted| changed(&usual(), wanted).map(drop)))
+pub fn with_validation(engine: Engine) -> Engine {
+    engine.judging_bootstraps(BootstrapJudge(|wanted| changed(&default_bootstrap(), wanted).map(drop)))
 }
 
 /// The default bootstrap.
-fn usual() -> Value {
-    Options::new("local", "local", "").usual_bootstrap()
+fn default_bootstrap() -> Value {
+    Options::new("local", "local", "").canonical_bootstrap()
 }
 
 /// The bootstrap for these settings, with Envoy's own field names. The error says why `spec.bootstrap` is invalid.
 pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, String> {
     let mut options = Options::new("local", "local", "");
     options.metrics = Metrics { sinks, ..Metrics::of(settings) };
-    let usual = options.usual_bootstrap();
+    let default_bootstrap = options.canonical_bootstrap();
     match settings.and_then(|settings| settings.bootstrap.as_ref()) {
-        Some(wanted) => changed(&usual, wanted),
-        None => {
-            changed_bootstrap(&usual, &BootstrapChange::Patch(Vec::new())).map_err(|error| error.to_string())
-        }
+        Some(wanted) => changed(&default_bootstrap, wanted),
+        None => changed_bootstrap(&default_bootstrap, &BootstrapChange::Patch(Vec::new()))
+            .map_err(|error| error.to_string()),
     }
 }
 
@@ -44,7 +43,7 @@ pub(crate) fn changed(default: &Value, wanted: &Bootstrap) -> Result<Value, Stri
 fn change(wanted: &Bootstrap) -> Result<BootstrapChange, String> {
     let value = || {
         let text = wanted.value.as_deref().ok_or("value is missing")?;
-        serde_saphyr::from_str(text).map_err(|error| format!("value is no YAML: {error}"))
+        serde_saphyr::from_str(text).map_err(|error| format!("value is not valid YAML: {error}"))
     };
     match &wanted.bootstrap_type {
         None | Some(BootstrapType::Replace) => value().map(BootstrapChange::Replace),
@@ -52,7 +51,7 @@ fn change(wanted: &Bootstrap) -> Result<BootstrapChange, String> {
         Some(BootstrapType::JsonPatch) => {
             Ok(BootstrapChange::Patch(wanted.json_patches.iter().map(operation).collect()))
         }
-        Some(BootstrapType::Other(other)) => Err(format!("type {other:?} is none")),
+        Some(BootstrapType::Other(other)) => Err(format!("unknown type {other:?}")),
     }
 }
 

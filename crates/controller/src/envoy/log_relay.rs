@@ -95,7 +95,7 @@ impl LogRelays {
     fn own_log(&mut self, wanted: &Arc<str>) -> Arc<str> {
         let path = self.path(wanted);
         let Err(error) = OpenOptions::new().create(true).append(true).open(&*path) else { return path };
-        tracing::warn!(%path, %error, "the file for Envoy's log cannot be opened; it logs to standard error");
+        tracing::warn!(%path, %error, "cannot open Envoy's log file; Envoy logs to standard error");
         "/dev/stderr".into()
     }
 
@@ -110,7 +110,7 @@ impl LogRelays {
         match Relay::start(Path::new(&**path)) {
             Ok(relay) => Arc::clone(&self.by_path.entry(Arc::clone(path)).or_insert(relay).fifo),
             Err(error) => {
-                tracing::error!(%path, %error, "Envoy serves without this log, which cannot be relayed");
+                tracing::error!(%path, %error, "cannot relay this log; Envoy serves without it");
                 NOWHERE.into()
             }
         }

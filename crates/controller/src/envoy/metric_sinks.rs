@@ -9,7 +9,7 @@ pub fn of(collectors: &[MetricCollector], settings: &Settings) -> Vec<MetricSink
     let sink = |(index, collector): (usize, &MetricCollector)| {
         let service = &collector.sink.cluster;
         sink(index, collector, settings)
-            .inspect_err(|error| tracing::error!(%service, "no metrics are sent there: {error}"))
+            .inspect_err(|error| tracing::error!(%service, "skipping this metric sink: {error}"))
             .ok()
     };
     collectors.iter().enumerate().filter_map(sink).collect()

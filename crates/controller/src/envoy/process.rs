@@ -9,19 +9,19 @@ use std::path::{Path, PathBuf};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::logging::{LogLevel, Logging};
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
-use portcullis_fleet::cluster::{Ending, levels};
-use portcullis_fleet::host::{Envoy, Options, Patience};
+use portcullis_fleet::cluster::{DrainConfig, levels};
+use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 
-use super::{EnvoyPlane, bootstrap};
-use crate::Failure;
+use super::{LocalEnvoy, bootstrap};
+use crate::FatalError;
 
 /// The hidden subcommand of this binary that executes Envoy, tied to the lifetime of this process.
 const LAUNCH: &str = "launch";
 
 /// The settings for starting Envoy.
-pub(crate) struct Start<'s> {
+pub(crate) struct StartOptions<'s> {
     pub(crate) program: &'s Path,
     /// The number of worker threads; by default one per CPU.
     pub(crate) workers: Option<usize>,
@@ -33,8 +33,8 @@ pub(crate) struct Start<'s> {
     pub(crate) metric_sinks: Vec<MetricSink>,
 }
 
-impl Start<'_> {
-    fn options(&self, socket: PathBuf, plane: &EnvoyPlane) -> Result<Options, Failure> {
+impl StartOptions<'_> {
+    fn options(&self, socket: PathBuf, plane: &LocalEnvoy) -> Result<Options, FatalError> {
         let mut options = Options::new("local", "local", socket);
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
@@ -48,12 +48,12 @@ impl Start<'_> {
                 (options.log_level, options.component_log_level) = levels(Some(settings));
             }
             if let Some(wanted) = &settings.bootstrap {
-                let changed = bootstrap::changed(&options.usual_bootstrap(), wanted);
+                let changed = bootstrap::changed(&options.canonical_bootstrap(), wanted);
                 options.changed_bootstrap =
-                    Some(changed.map_err(|error| Failure::new(format!("spec.bootstrap: {error}")))?);
+                    Some(changed.map_err(|error| FatalError::new(format!("spec.bootstrap: {error}")))?);
             }
             if settings.shutdown.is_some() {
-                options.drain_time = Ending::of(Some(settings)).at_most;
+                options.drain_time = DrainConfig::of(Some(settings)).at_most;
             }
         }
         Ok(options)
@@ -66,15 +66,17 @@ fn default_logging() -> Logging {
 }
 
 /// A running Envoy, and the directory of its xDS socket.
-pub(crate) struct Running {
+pub(crate) struct EnvoyProcess {
     envoy: Envoy,
     folder: TempDir,
 }
 
-impl Running {
+impl EnvoyProcess {
     /// Starts an Envoy that gets its configuration from `plane`.
-    pub(crate) async fn start(start: &Start<'_>, plane: &EnvoyPlane) -> Result<Self, Failure> {
-        let unusable = |error: std::io::Error| Failure::new(format!("the socket for Envoy: {error}"));
+    pub(crate) async fn start(start: &StartOptions<'_>, plane: &LocalEnvoy) -> Result<Self, FatalError> {
+        let unusable = |error: std::io::Error| {
+            FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
+        };
         // The directory has mode 0700, because the xDS resources contain private keys.
         let folder = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
         let socket = folder.path().join("discovery.sock");
@@ -87,15 +89,16 @@ impl Running {
         });
         let options = start.options(socket, plane)?;
         let envoy = Envoy::start(start.program, options).await.map_err(|error| {
-            Failure::new(error.to_string()).hint("--envoy takes the path of an Envoy program, 1.40 or later")
+            FatalError::new(error.to_string())
+                .hint("--envoy takes the path of an Envoy binary, 1.40 or later")
         })?;
         Ok(Self { envoy, folder })
     }
 
     /// Completes with the cause if Envoy exits before it is first configured.
-    pub(crate) async fn failed(&self) -> Failure {
+    pub(crate) async fn failed(&self) -> FatalError {
         match self.envoy.ready().await {
-            Err(error) => Failure::new(error.to_string()),
+            Err(error) => FatalError::new(error.to_string()),
             Ok(()) => std::future::pending().await,
         }
     }
@@ -103,23 +106,23 @@ impl Running {
     /// Makes Envoy reopen its access logs, for log rotation.
     pub(crate) async fn reopen_logs(&self) {
         match self.envoy.admin().post("/reopen_logs").await {
-            Ok(_) => tracing::info!("access logs are reopened; resources are watched and need no reload"),
-            Err(error) => tracing::warn!(%error, "access logs cannot be reopened"),
+            Ok(_) => tracing::info!("reopened the access logs; resources are watched and need no reload"),
+            Err(error) => tracing::warn!(%error, "cannot reopen the access logs"),
         }
     }
 
     /// Drains and stops Envoy.
-    pub(crate) async fn end(self, patience: Patience) {
+    pub(crate) async fn end(self, patience: ShutdownTimeouts) {
         self.envoy.drain(patience).await;
         if let Err(error) = self.folder.close() {
-            tracing::debug!(%error, "the folder of Envoy's socket cannot be removed");
+            tracing::debug!(%error, "cannot remove the directory of Envoy's socket");
         }
     }
 }
 
 /// The command that executes Envoy with its lifetime tied to this process.
-fn launcher() -> Result<Vec<OsString>, Failure> {
-    let own =
-        std::env::current_exe().map_err(|error| Failure::new(format!("where this program is: {error}")))?;
+fn launcher() -> Result<Vec<OsString>, FatalError> {
+    let own = std::env::current_exe()
+        .map_err(|error| FatalError::new(format!("cannot find the path of this binary: {error}")))?;
     Ok(vec![own.into(), LAUNCH.into(), std::process::id().to_string().into()])
 }

@@ -24,20 +24,16 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
     };
     let remedy = match failure {
         BindFailure::InUse => {
-            "another process has it (`ss -lntup` names it): stop that, or choose another port"
+            "another process is using the port (see `ss -lntup`): stop it, or choose another port"
         }
         BindFailure::NoPermission if address.port() < UNPRIVILEGED => {
             "ports under 1024 need privileges: run as root, grant CAP_NET_BIND_SERVICE, or use --port-offset"
         }
-        BindFailure::NoPermission => {
-            "the system does not permit it: look for a security policy that names the port"
-        }
-        BindFailure::NotLocal => {
-            "no interface of this machine has the address: correct it, or bring the interface up"
-        }
+        BindFailure::NoPermission => "check for a security policy that blocks the port",
+        BindFailure::NotLocal => "no local interface has this address: correct it, or bring the interface up",
         // Handled above, where the message has the numbers.
         BindFailure::PortTooHigh => "lower --port-offset",
-        BindFailure::Other(_) => "it is tried again",
+        BindFailure::Other(_) => "binding will be retried",
     };
     format!("cannot listen on {address}{over}: {failure}; {remedy}")
 }

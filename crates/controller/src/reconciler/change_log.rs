@@ -3,55 +3,63 @@
 use std::collections::BTreeMap;
 
 use portcullis_api::{Diagnostic, Kind, ObjectKey, Severity};
-use portcullis_files::Sources;
+use portcullis_files::SourceMap;
 use portcullis_store::{Change, Store};
 
-use crate::conditions::{Flip, is_good};
+use crate::conditions::{Transition, is_healthy};
 
 /// The most lines of one category that a change may log.
-const LINES: usize = 10;
+const MAX_LINES: usize = 10;
 /// The most object names in a line.
-const NAMES: usize = 3;
+const MAX_NAMES: usize = 3;
 /// Reasons that only summarize the conditions of an object's listeners.
-const SUMS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
+const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved", "Invalid"];
 
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
-pub(super) struct News {
-    wrong: BTreeMap<String, usize>,
-    mended: BTreeMap<String, usize>,
+pub(super) struct ChangeLog {
+    problems: BTreeMap<String, usize>,
+    recoveries: BTreeMap<String, usize>,
 }
 
-impl News {
+impl ChangeLog {
     /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A
     /// healthy condition is logged only if it was unhealthy before, and `Unknown` never. `known` lists messages
     /// that are already in the log.
-    pub(super) fn flips(&mut self, flips: &[Flip], known: &[&str]) {
-        let is_bad = |flip: &Flip| flip.status != "Unknown" && !is_good(&flip.condition, &flip.status);
-        let parts_are_bad = flips.iter().any(|flip| is_bad(flip) && !flip.part.is_empty());
-        let is_told = |flip: &Flip| {
-            let is_sum = flip.part.is_empty() && parts_are_bad && SUMS.contains(&flip.reason.as_str());
-            is_sum || known.iter().any(|message| flip.message.contains(message))
+    pub(super) fn transitions(&mut self, transitions: &[Transition], known: &[&str]) {
+        let is_bad = |transition: &Transition| {
+            transition.status != "Unknown" && !is_healthy(&transition.condition, &transition.status)
         };
-        for together in flips.chunk_by(|one, next| (&one.part, &one.message) == (&next.part, &next.message)) {
-            let Some(Flip { object, part, message, .. }) = together.first() else { continue };
+        let parts_are_bad =
+            transitions.iter().any(|transition| is_bad(transition) && !transition.part.is_empty());
+        let is_redundant = |transition: &Transition| {
+            let is_summary = transition.part.is_empty()
+                && parts_are_bad
+                && SUMMARY_REASONS.contains(&transition.reason.as_str());
+            is_summary || known.iter().any(|message| transition.message.contains(message))
+        };
+        for together in
+            transitions.chunk_by(|one, next| (&one.part, &one.message) == (&next.part, &next.message))
+        {
+            let Some(Transition { object, part, message, .. }) = together.first() else { continue };
             let part = (!part.is_empty()).then_some(part);
-            if let Some(bad) = verdicts(together, |flip| is_bad(flip) && !is_told(flip))
-                && is_shown(&mut self.wrong, &bad)
+            if let Some(bad) =
+                format_conditions(together, |transition| is_bad(transition) && !is_redundant(transition))
+                && count_line(&mut self.problems, &bad)
             {
                 tracing::warn!(%object, part, "{bad}: {message}");
             }
-            if let Some(mended) = verdicts(together, is_mended)
-                && is_shown(&mut self.mended, &mended)
+            if let Some(recoveries) = format_conditions(together, is_recovery)
+                && count_line(&mut self.recoveries, &recoveries)
             {
-                tracing::info!(%object, part, "{mended}");
+                tracing::info!(%object, part, "{recoveries}");
             }
         }
     }
 
     /// Logs a new diagnostic that no condition reports.
     pub(super) fn finding(&mut self, object: &ObjectKey, finding: &Diagnostic) {
-        if is_shown(&mut self.wrong, finding.rule.code) {
+        if count_line(&mut self.problems, finding.rule.code) {
             let place = finding.position.as_ref().map(tracing::field::display);
             tracing::warn!(%object, code = finding.rule.code, place, "{}", finding.message);
         }
@@ -59,48 +67,51 @@ impl News {
 
     /// Logs that a diagnostic was resolved while its object still exists.
     pub(super) fn recovery(&mut self, object: &ObjectKey, finding: &Diagnostic) {
-        if is_shown(&mut self.mended, finding.rule.code) {
-            tracing::info!(%object, code = finding.rule.code, "no longer: {}", finding.message);
+        if count_line(&mut self.recoveries, finding.rule.code) {
+            tracing::info!(%object, code = finding.rule.code, "resolved: {}", finding.message);
         }
     }
 
     /// Logs how many lines were suppressed.
     pub(super) fn end(self) {
-        for (sort, count) in self.wrong.into_iter().filter(|(_, count)| *count > LINES) {
-            tracing::warn!("{sort}: and {} more; `portcullis check` lists all", count - LINES);
+        for (category, count) in self.problems.into_iter().filter(|(_, count)| *count > MAX_LINES) {
+            tracing::warn!("{category}: and {} more; `portcullis check` lists them all", count - MAX_LINES);
         }
-        for (sort, count) in self.mended.into_iter().filter(|(_, count)| *count > LINES) {
-            tracing::info!("{sort}: and {} more", count - LINES);
+        for (category, count) in self.recoveries.into_iter().filter(|(_, count)| *count > MAX_LINES) {
+            tracing::info!("{category}: and {} more", count - MAX_LINES);
         }
     }
 }
 
 /// Counts a line in its category, and returns whether it is under the cap.
-fn is_shown(counts: &mut BTreeMap<String, usize>, sort: &str) -> bool {
-    let count = counts.entry(sort.to_owned()).or_default();
+fn count_line(counts: &mut BTreeMap<String, usize>, category: &str) -> bool {
+    let count = counts.entry(category.to_owned()).or_default();
     *count += 1;
-    *count <= LINES
+    *count <= MAX_LINES
 }
 
-fn verdicts(flips: &[Flip], wanted: impl Fn(&Flip) -> bool) -> Option<String> {
-    let verdicts = flips.iter().filter(|flip| wanted(flip));
-    let verdicts = verdicts.map(|flip| format!("{}={}/{}", flip.condition, flip.status, flip.reason));
-    Some(verdicts.collect::<Vec<_>>().join(" ")).filter(|verdicts| !verdicts.is_empty())
+fn format_conditions(transitions: &[Transition], wanted: impl Fn(&Transition) -> bool) -> Option<String> {
+    let format_conditions = transitions.iter().filter(|transition| wanted(transition));
+    let format_conditions = format_conditions
+        .map(|transition| format!("{}={}/{}", transition.condition, transition.status, transition.reason));
+    Some(format_conditions.collect::<Vec<_>>().join(" "))
+        .filter(|format_conditions| !format_conditions.is_empty())
 }
 
-fn is_mended(flip: &Flip) -> bool {
-    let was_bad = flip.before.as_deref().is_some_and(|before| !is_good(&flip.condition, before));
-    was_bad && is_good(&flip.condition, &flip.status)
+fn is_recovery(transition: &Transition) -> bool {
+    let was_bad =
+        transition.before.as_deref().is_some_and(|before| !is_healthy(&transition.condition, before));
+    was_bad && is_healthy(&transition.condition, &transition.status)
 }
 
 /// Whether to log a diagnostic. Errors already appear as conditions, and notes are only for `check`.
-pub(super) fn is_news(finding: &Diagnostic) -> bool {
+pub(super) fn should_log(finding: &Diagnostic) -> bool {
     finding.severity() == Severity::Warning
 }
 
 /// A summary such as `1 added (Gateway/default/web), 2 removed (…)`, or `None` if no object defined in a file
 /// changed.
-pub(super) fn summary(changes: &[Change], store: &Store, sources: &Sources) -> Option<String> {
+pub(super) fn summary(changes: &[Change], store: &Store, sources: &SourceMap) -> Option<String> {
     let (mut added, mut changed, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     for change in changes {
         match change {
@@ -122,9 +133,9 @@ pub(super) fn summary(changes: &[Change], store: &Store, sources: &Sources) -> O
 }
 
 fn names(keys: &[ObjectKey]) -> String {
-    let mut names: Vec<String> = keys.iter().take(NAMES).map(ToString::to_string).collect();
-    if keys.len() > NAMES {
-        names.push(format!("and {} more", keys.len() - NAMES));
+    let mut names: Vec<String> = keys.iter().take(MAX_NAMES).map(ToString::to_string).collect();
+    if keys.len() > MAX_NAMES {
+        names.push(format!("and {} more", keys.len() - MAX_NAMES));
     }
     names.join(", ")
 }

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::reconciler::bind_message;
 
 /// How long to wait for a bind result. Results are immediate, except that a draining proxy binds nothing.
-const PATIENCE: Duration = Duration::from_secs(5);
+const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The bind error of each address, or `None` if it is bound.
 type Known = BTreeMap<BindAddress, Option<BindFailure>>;
@@ -26,14 +26,14 @@ impl Bindings {
     /// Spawns a task that records bind reports and logs failures.
     pub(super) fn follow(mut reports: UnboundedReceiver<Report>) -> Self {
         let known = watch::Sender::new(Known::new());
-        let tell = known.clone();
+        let sender = known.clone();
         tokio::spawn(async move {
             while let Some(Report { address, result }) = reports.recv().await {
                 let failure = result.err();
                 if let Some(failure) = &failure {
                     tracing::warn!("{}", bind_message(address, 0, failure));
                 }
-                tell.send_modify(|known| drop(known.insert(address, failure)));
+                sender.send_modify(|known| drop(known.insert(address, failure)));
             }
         });
         Self { known }
@@ -48,7 +48,7 @@ impl Bindings {
     pub(super) async fn failure(&self, address: BindAddress) -> Option<BindFailure> {
         let mut known = self.known.subscribe();
         let reported = known.wait_for(|known| known.contains_key(&address));
-        let reported = timeout(PATIENCE, reported).await.ok()?.ok()?;
+        let reported = timeout(BIND_TIMEOUT, reported).await.ok()?.ok()?;
         reported.get(&address).cloned().flatten()
     }
 
@@ -60,7 +60,7 @@ impl Bindings {
 }
 
 /// The NACK message for a bind error. The controller parses the cause from it.
-pub(super) fn words(address: BindAddress, failure: &BindFailure) -> String {
+pub(super) fn nack_message(address: BindAddress, failure: &BindFailure) -> String {
     let cause = match failure {
         BindFailure::InUse => "Address already in use",
         BindFailure::NoPermission => "Permission denied",
@@ -81,8 +81,11 @@ mod tests {
     fn the_controller_can_parse_the_cause() {
         let address = BindAddress::tcp([0, 0, 0, 0].into(), 80);
         for failure in [BindFailure::InUse, BindFailure::NoPermission, BindFailure::NotLocal] {
-            assert_eq!(bind_failure(&words(address, &failure)), failure);
+            assert_eq!(bind_failure(&nack_message(address, &failure)), failure);
         }
-        assert_eq!(words(address, &BindFailure::InUse), "cannot bind 0.0.0.0:80/tcp: Address already in use");
+        assert_eq!(
+            nack_message(address, &BindFailure::InUse),
+            "cannot bind 0.0.0.0:80/tcp: Address already in use"
+        );
     }
 }

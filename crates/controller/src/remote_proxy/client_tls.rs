@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use portcullis_fleet::authority::Issued;
+use portcullis_fleet::ca::IssuedCertificate;
 use portcullis_fleet::identity;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -18,15 +18,15 @@ use crate::mtls;
 
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory. The value is `None` until all three exist.
 pub(super) fn follow(folder: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
-    let (told, tls) = watch::channel(None);
-    mtls::follow(folder, None, told, client);
+    let (sender, tls) = watch::channel(None);
+    mtls::follow(folder, None, sender, client);
     tls
 }
 
 /// A client configuration that accepts any controller certificate from a trusted CA.
-fn client(own: &Issued) -> Result<ClientConfig, String> {
+fn client(own: &IssuedCertificate) -> Result<ClientConfig, String> {
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
-    let verifier = Arc::new(OfController { roots: mtls::roots(own)?, algorithms });
+    let verifier = Arc::new(ControllerVerifier { roots: mtls::roots(own)?, algorithms });
     let config = ClientConfig::builder_with_protocol_versions(&[&TLS13]);
     let config = config.dangerous().with_custom_certificate_verifier(verifier);
     let config = config.with_client_auth_cert(mtls::chain(own)?, mtls::key(own)?);
@@ -37,12 +37,12 @@ fn client(own: &Issued) -> Result<ClientConfig, String> {
 
 /// Verifies a controller by its SPIFFE ID instead of the host name it was reached at.
 #[derive(Debug)]
-struct OfController {
+struct ControllerVerifier {
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for OfController {
+impl ServerCertVerifier for ControllerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -92,7 +92,7 @@ impl ServerCertVerifier for OfController {
 mod tests {
     use std::time::SystemTime;
 
-    use portcullis_fleet::authority::Authority;
+    use portcullis_fleet::ca::CertificateAuthority;
     use rustls::pki_types::pem::PemObject;
 
     use super::*;
@@ -101,11 +101,12 @@ mod tests {
     #[test]
     fn only_a_controller_certificate_from_our_ca_is_trusted() {
         let now = SystemTime::now();
-        let (ours, other) = (Authority::new(now).unwrap(), Authority::new(now).unwrap());
+        let (ours, other) =
+            (CertificateAuthority::new(now).unwrap(), CertificateAuthority::new(now).unwrap());
         let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
         let own = ours.for_fleet("edge/web", None, now).unwrap();
-        let verifier = OfController { roots: mtls::roots(&own).unwrap(), algorithms };
-        let verdict = |shown: &Issued| {
+        let verifier = ControllerVerifier { roots: mtls::roots(&own).unwrap(), algorithms };
+        let verdict = |shown: &IssuedCertificate| {
             let leaf = CertificateDer::from_pem_slice(shown.chain.as_bytes()).unwrap();
             let name = ServerName::try_from("anywhere.test").unwrap();
             verifier.verify_server_cert(&leaf, &[], &name, &[], UnixTime::now()).map(drop)

@@ -11,17 +11,17 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::Failure;
+use crate::FatalError;
 
 /// The name of the file.
 const FILE: &str = "configuration";
 /// The minimum time between writes. Changes within it are written together.
-const PAUSE: Duration = Duration::from_secs(1);
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the final write may take at shutdown.
-const LAST: Duration = Duration::from_secs(5);
+const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The state file of one fleet's proxy.
-pub(super) struct Cache {
+pub(super) struct StateFile {
     file: PathBuf,
     fleet: Arc<str>,
     newest: watch::Sender<Option<Held>>,
@@ -31,19 +31,19 @@ pub(super) struct Cache {
 /// Sets the content of the file.
 pub(super) type Writer = watch::Sender<Option<Held>>;
 
-impl Cache {
+impl StateFile {
     /// Spawns the task that writes the latest configuration.
     ///
     /// If the directory cannot be created.
-    pub(super) fn open(folder: &Path, fleet: &str) -> Result<Cache, Failure> {
+    pub(super) fn open(folder: &Path, fleet: &str) -> Result<StateFile, FatalError> {
         std::fs::create_dir_all(folder).map_err(|error| {
-            Failure::new(format!("cannot make {}: {error}", folder.display()))
-                .hint("name a folder that can be written with --state-dir")
+            FatalError::new(format!("cannot create {}: {error}", folder.display()))
+                .hint("set --state-dir to a writable directory")
         })?;
         let (file, fleet) = (folder.join(FILE), Arc::from(fleet));
-        let (newest, said) = watch::channel(None);
-        let writing = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), said));
-        Ok(Cache { file, fleet, newest, writing })
+        let (newest, latest) = watch::channel(None);
+        let writing = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
+        Ok(StateFile { file, fleet, newest, writing })
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
@@ -53,14 +53,14 @@ impl Cache {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             Err(error) => {
-                tracing::error!(%file, "the configuration of before cannot be read: {error}; a controller has to give it");
+                tracing::error!(%file, "cannot read the saved configuration: {error}; waiting for a controller");
                 return None;
             }
         };
         match Held::from_file(&bytes, &self.fleet) {
             Ok(held) => Some(held),
             Err(error) => {
-                tracing::error!(%file, "the configuration of before is of no use: {error}; a controller has to give it");
+                tracing::error!(%file, "the saved configuration is unusable: {error}; waiting for a controller");
                 None
             }
         }
@@ -74,37 +74,37 @@ impl Cache {
     /// Waits for the final write. All writers must have been dropped.
     pub(super) async fn end(self) {
         drop(self.newest);
-        if timeout(LAST, self.writing).await.is_err() {
-            tracing::warn!("the last configuration was not written in time");
+        if timeout(FINAL_WRITE_TIMEOUT, self.writing).await.is_err() {
+            tracing::warn!("timed out saving the last configuration");
         }
     }
 }
 
 /// Writes the latest configuration until all senders are dropped.
-async fn write_all(file: PathBuf, fleet: Arc<str>, mut said: watch::Receiver<Option<Held>>) {
+async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<Held>>) {
     let mut failing = None;
-    while said.changed().await.is_ok() {
-        let Some(held) = said.borrow_and_update().clone() else { continue };
+    while latest.changed().await.is_ok() {
+        let Some(held) = latest.borrow_and_update().clone() else { continue };
         let (to, fleet) = (file.clone(), Arc::clone(&fleet));
         let written = tokio::task::spawn_blocking(move || write(&to, &held.to_file(&fleet))).await;
         let problem = written.unwrap_or_else(|ended| Err(io::Error::other(ended))).err();
         let problem = problem.map(|error| error.to_string());
         if let Some(error) = problem.as_ref().filter(|error| failing.as_ref() != Some(*error)) {
             let file = file.display();
-            tracing::warn!(%file, "the configuration cannot be kept for a start without a controller: {error}");
+            tracing::warn!(%file, "cannot save the configuration, so a restart will need a controller: {error}");
         }
         failing = problem;
         tokio::select! {
-            () = sleep(PAUSE) => {}
-            () = ended(&said) => {}
+            () = sleep(WRITE_INTERVAL) => {}
+            () = ended(&latest) => {}
         }
     }
 }
 
 /// Completes when all senders are dropped.
-async fn ended(said: &watch::Receiver<Option<Held>>) {
-    let mut said = said.clone();
-    while said.changed().await.is_ok() {}
+async fn ended(latest: &watch::Receiver<Option<Held>>) {
+    let mut latest = latest.clone();
+    while latest.changed().await.is_ok() {}
 }
 
 /// Replaces the file atomically. Only its owner can read it.
@@ -126,9 +126,9 @@ mod tests {
     #[tokio::test]
     async fn the_latest_configuration_is_saved_at_shutdown() {
         let folder = tempfile::tempdir().unwrap();
-        let cache = Cache::open(&folder.path().join("state"), "site/web").unwrap();
-        assert_eq!(cache.read(), None);
-        let writer = cache.writer();
+        let state_file = StateFile::open(&folder.path().join("state"), "site/web").unwrap();
+        assert_eq!(state_file.read(), None);
+        let writer = state_file.writer();
         let mut held = Held::default();
         for version in ["1", "2"] {
             let (name, version) = ("a".to_owned(), version.to_owned());
@@ -138,12 +138,12 @@ mod tests {
             tokio::task::yield_now().await;
         }
         drop(writer);
-        cache.end().await;
+        state_file.end().await;
         let file = folder.path().join("state").join(FILE);
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        let again = Cache::open(&folder.path().join("state"), "site/web").unwrap();
+        let again = StateFile::open(&folder.path().join("state"), "site/web").unwrap();
         assert_eq!(again.read(), Some(held));
-        let of_another = Cache::open(&folder.path().join("state"), "site/other").unwrap();
+        let of_another = StateFile::open(&folder.path().join("state"), "site/other").unwrap();
         assert_eq!(of_another.read(), None);
     }
 }

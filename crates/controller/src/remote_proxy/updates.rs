@@ -12,20 +12,20 @@ use super::bindings::{self, Bindings};
 use super::state_file::Writer;
 
 /// Assembles received resources into a model and serves it.
-pub(super) struct Intake {
+pub(super) struct Updates {
     assembly: Assembly,
     held: Held,
     served: Option<Arc<Model>>,
     proxy: Arc<ProxyHandle>,
     bindings: Bindings,
-    cache: Writer,
+    state_file: Writer,
 }
 
-impl Intake {
+impl Updates {
     /// Starts with no resources.
-    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, cache: Writer) -> Self {
+    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: Writer) -> Self {
         let (assembly, held) = (Assembly::new(), Held::default());
-        Self { assembly, held, served: None, proxy, bindings, cache }
+        Self { assembly, held, served: None, proxy, bindings, state_file }
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
@@ -34,16 +34,14 @@ impl Intake {
         for kind in ResourceType::NATIVE {
             let changed: Vec<Received> = held.of(kind).collect();
             for Refused { name, why } in self.put(kind, changed, &[]) {
-                tracing::warn!(?kind, name, "part of the configuration of before is of no use: {why}");
+                tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
         self.serve();
         match self.assembly.awaits() {
-            None => tracing::info!(
-                "what was served before is served; what has changed since comes from a controller"
-            ),
+            None => tracing::info!("serving the saved configuration until a controller sends updates"),
             Some(awaited) => {
-                tracing::warn!("the configuration of before is not complete: it lacks {awaited}");
+                tracing::warn!("the saved configuration is incomplete: it lacks {awaited}");
             }
         }
     }
@@ -70,12 +68,12 @@ impl Intake {
         self.proxy.apply(&model);
         self.served = Some(model);
         if self.assembly.awaits().is_none() {
-            self.cache.send_replace(Some(self.held.clone()));
+            self.state_file.send_replace(Some(self.held.clone()));
         }
     }
 
     /// Forgets ports that cannot be bound, so that the controller sends them again.
-    fn let_go(&mut self, ports: &[String]) {
+    fn forget_ports(&mut self, ports: &[String]) {
         if !ports.is_empty() {
             self.put(ResourceType::NativePort, Vec::new(), ports);
             self.serve();
@@ -91,19 +89,19 @@ impl Intake {
             };
             let Some(address) = address_of(name).filter(is_served) else { continue };
             if let Some(failure) = self.bindings.failure(address).await {
-                refused.push(Refused { name: name.clone(), why: bindings::words(address, &failure) });
+                refused.push(Refused { name: name.clone(), why: bindings::nack_message(address, &failure) });
             }
         }
         refused
     }
 }
 
-impl Taker for Intake {
+impl Taker for Updates {
     fn held(&mut self) -> Versions {
         // These ports came from the state file, before a controller was connected.
         let unbound: Vec<String> =
             self.bindings.failed().iter().map(|address| name_of(address).to_string()).collect();
-        self.let_go(&unbound);
+        self.forget_ports(&unbound);
         self.held.versions()
     }
 
@@ -119,11 +117,11 @@ impl Taker for Intake {
                 names.into_iter().filter(|name| !faulty.contains(name.as_str())).collect();
             let unbound = self.unbound(&taken).await;
             let ports: Vec<String> = unbound.iter().map(|refused| refused.name.clone()).collect();
-            self.let_go(&ports);
+            self.forget_ports(&ports);
             refused.extend(unbound);
         }
         for Refused { name, why } in &refused {
-            tracing::warn!(?kind, name, "refused, and what was there before stays: {why}");
+            tracing::warn!(?kind, name, "rejected a resource and kept its previous version: {why}");
         }
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         self.proxy.count_taken(count(bytes), count(resources), count(refused.len()));

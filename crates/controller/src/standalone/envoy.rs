@@ -5,17 +5,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_fleet::cluster::Ending;
-use portcullis_fleet::host::Patience;
+use portcullis_fleet::cluster::DrainConfig;
+use portcullis_fleet::host::ShutdownTimeouts;
 use portcullis_resolve::{process_metric_collectors, process_settings};
 use portcullis_xds::Settings;
 
 use super::files::Files;
 use super::{Manifests, Standalone, Startup};
-use crate::Failure;
-use crate::envoy::{EnvoyPlane, Running, Said, Start, bootstrap, metric_sinks, system_ca};
-use crate::reconciler::{Control, DataPlane};
-use crate::signals::{Signals, Told};
+use crate::FatalError;
+use crate::envoy::{
+    EnvoyProcess, EnvoyReports, LocalEnvoy, StartOptions, bootstrap, metric_sinks, system_ca,
+};
+use crate::reconciler::{DataPlane, Reconciler};
+use crate::signals::{SignalAction, Signals};
 use crate::systemd;
 
 impl Standalone {
@@ -27,37 +29,42 @@ impl Standalone {
         &self,
         manifests: Manifests,
         program: &Path,
-        mut told: Settings,
+        mut xds_settings: Settings,
         admin: Option<SocketAddr>,
-        on_startup: impl FnOnce(&Startup) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        told.system_authorities = system_ca::file().unwrap_or(told.system_authorities);
+        on_startup: impl FnOnce(&Startup) -> Result<(), FatalError>,
+    ) -> Result<(), FatalError> {
+        xds_settings.system_authorities = system_ca::file().unwrap_or(xds_settings.system_authorities);
         let Manifests { loaded, watcher, store } = manifests;
         let mut files = Files::new(watcher, &loaded.diagnostics);
         let mut signals = Signals::listen()?;
         let engine = bootstrap::engine();
         let settings = process_settings(&store, &engine);
-        let metric_sinks = metric_sinks::of(&process_metric_collectors(&store, &engine), &told);
-        let (plane, mut said) = EnvoyPlane::new(told);
+        let metric_sinks = metric_sinks::of(&process_metric_collectors(&store, &engine), &xds_settings);
+        let (plane, mut reports_rx) = LocalEnvoy::new(xds_settings);
         let data_plane = Arc::clone(&plane) as Arc<dyn DataPlane>;
-        let mut control = self.control(engine, data_plane, loaded).await?;
+        let mut reconciler = self.reconciler(engine, data_plane, loaded).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
-        let start =
-            Start { program, workers, observed_at: admin, settings: settings.as_deref(), metric_sinks };
-        let running = Running::start(&start, &plane).await?;
+        let start = StartOptions {
+            program,
+            workers,
+            observed_at: admin,
+            settings: settings.as_deref(),
+            metric_sinks,
+        };
+        let running = EnvoyProcess::start(&start, &plane).await?;
         tokio::select! {
-            settled = self.settle(&mut control, &mut said.reports, admin) => on_startup(&settled?)?,
+            settled = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&settled?)?,
             ended = running.failed() => return Err(ended),
-            () = signals.end() => return Ok(()),
+            () = signals.shutdown() => return Ok(()),
         }
         systemd::serving();
-        self.follow(&mut control, &mut said, &mut files, &mut signals, &running).await?;
+        self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running).await?;
         systemd::stopping();
         let drain = self.overrides.drain(settings.as_deref());
-        let delay = settings.map_or(Duration::ZERO, |settings| Ending::of(Some(&settings)).delay);
+        let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(&settings)).delay);
         let at_least = drain.delay.saturating_sub(delay);
-        let patience = Patience { at_least, at_most: at_least.saturating_add(drain.timeout) };
+        let patience = ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) };
         end(running, &plane, delay, patience, &mut signals).await;
         Ok(())
     }
@@ -65,21 +72,21 @@ impl Standalone {
     /// Applies changes until a shutdown signal arrives.
     async fn follow(
         &self,
-        control: &mut Control,
-        said: &mut Said,
+        reconciler: &mut Reconciler,
+        reports_rx: &mut EnvoyReports,
         files: &mut Files,
         signals: &mut Signals,
-        running: &Running,
-    ) -> Result<(), Failure> {
+        running: &EnvoyProcess,
+    ) -> Result<(), FatalError> {
         loop {
             tokio::select! {
-                told = signals.next() => match told {
-                    Told::End => return Ok(()),
-                    Told::Reload => running.reopen_logs().await,
+                action = signals.next() => match action {
+                    SignalAction::Shutdown => return Ok(()),
+                    SignalAction::Reload => running.reopen_logs().await,
                 },
-                Some(report) = said.reports.recv() => drop(control.hear(vec![report]).await?),
-                Some(changes) = said.refusals.recv() => drop(control.take(changes).await?),
-                changes = files.next() => drop(control.reload(changes).await?),
+                Some(report) = reports_rx.reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
+                Some(changes) = reports_rx.nacks.recv() => drop(reconciler.apply(changes).await?),
+                changes = files.next() => drop(reconciler.reload(changes).await?),
             }
         }
     }
@@ -87,10 +94,10 @@ impl Standalone {
 
 /// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
 async fn end(
-    running: Running,
-    plane: &EnvoyPlane,
+    running: EnvoyProcess,
+    plane: &LocalEnvoy,
     delay: Duration,
-    patience: Patience,
+    patience: ShutdownTimeouts,
     signals: &mut Signals,
 ) {
     let ended = async {
@@ -99,7 +106,7 @@ async fn end(
         plane.flush_logs().await;
     };
     tokio::select! {
-        () = ended => tracing::info!("Envoy has ended"),
-        () = signals.end() => tracing::warn!("ended before all was drained"),
+        () = ended => tracing::info!("Envoy has exited"),
+        () = signals.shutdown() => tracing::warn!("exiting before the drain completed"),
     }
 }

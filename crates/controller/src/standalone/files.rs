@@ -11,14 +11,14 @@ pub(super) struct Files {
     /// `None` once nothing can change, as with standard input.
     watcher: Option<Watcher>,
     /// The errors and warnings that were last logged.
-    wrong: BTreeSet<String>,
+    problems: BTreeSet<String>,
 }
 
 impl Files {
     /// `diagnostics` are those of the initial load.
     pub(super) fn new(watcher: Watcher, diagnostics: &[Diagnostic]) -> Self {
-        let mut files = Self { watcher: Some(watcher), wrong: BTreeSet::new() };
-        files.tell(diagnostics);
+        let mut files = Self { watcher: Some(watcher), problems: BTreeSet::new() };
+        files.log_problems(diagnostics);
         files
     }
 
@@ -27,7 +27,7 @@ impl Files {
         while let Some(watcher) = &mut self.watcher {
             match watcher.next().await {
                 Some(update) => {
-                    self.tell(&update.diagnostics);
+                    self.log_problems(&update.diagnostics);
                     return update.changes;
                 }
                 None => self.watcher = None,
@@ -37,23 +37,23 @@ impl Files {
     }
 
     /// Logs new errors and warnings, and when all are resolved.
-    fn tell(&mut self, diagnostics: &[Diagnostic]) {
-        let wrong = wrong(diagnostics);
+    fn log_problems(&mut self, diagnostics: &[Diagnostic]) {
+        let problems = problems(diagnostics);
         for diagnostic in diagnostics {
             let text = text(diagnostic);
-            if wrong.contains(&text) && !self.wrong.contains(&text) {
+            if problems.contains(&text) && !self.problems.contains(&text) {
                 log(diagnostic);
             }
         }
-        if wrong.is_empty() && !self.wrong.is_empty() {
-            tracing::info!("all files are good again");
+        if problems.is_empty() && !self.problems.is_empty() {
+            tracing::info!("all files are valid again");
         }
-        self.wrong = wrong;
+        self.problems = problems;
     }
 }
 
 /// The errors and warnings. Notes need no action.
-fn wrong(diagnostics: &[Diagnostic]) -> BTreeSet<String> {
+fn problems(diagnostics: &[Diagnostic]) -> BTreeSet<String> {
     diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(text).collect()
 }
 
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn notes_are_not_problems() {
         let found = [&NOTE, &REFUSED].map(|rule| Diagnostic::new(rule, FieldPath::ROOT, "message"));
-        assert_eq!(wrong(&found).len(), 1);
-        assert_eq!(wrong(&found[..1]), BTreeSet::new());
+        assert_eq!(problems(&found).len(), 1);
+        assert_eq!(problems(&found[..1]), BTreeSet::new());
     }
 }

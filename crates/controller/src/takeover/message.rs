@@ -9,7 +9,7 @@ use tokio::net::UnixStream;
 use super::descriptors;
 
 /// The largest payload, in bytes: several times what a thousand workers on a hundred ports need.
-const LONGEST: u32 = 64 << 20;
+const MAX_PAYLOAD_BYTES: u32 = 64 << 20;
 
 pub(super) async fn send(stream: &mut UnixStream, text: &[u8], sockets: &[OwnedFd]) -> io::Result<()> {
     descriptors::send(stream, sockets).await?;
@@ -31,7 +31,7 @@ pub(super) async fn write(stream: &mut UnixStream, text: &[u8]) -> io::Result<()
 /// Reads what [`write()`] writes.
 pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
-    if length > LONGEST {
+    if length > MAX_PAYLOAD_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }
     let mut text = Vec::new();

@@ -11,10 +11,10 @@ use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
 
 use super::explanation::{
-    Answer, BackendView, Change, CorsView, EndpointView, FilterView, HeadersView, Nearer, Object, Outcome,
-    RetryView, TimeoutsView,
+    BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Nearer, Object,
+    Outcome, RetryView, TimeoutsView,
 };
-use super::query::Question;
+use super::query::RequestQuery;
 
 /// The host and path of a request, before filters.
 struct Url<'r> {
@@ -25,31 +25,33 @@ struct Url<'r> {
 }
 
 /// Records the filters in the order in which they run, the backends and the outcome.
-pub(super) fn note<H: HeaderSource + ?Sized>(
+pub(super) fn record<H: HeaderSource + ?Sized>(
     model: &Model,
-    question: &Question,
+    query: &RequestQuery,
     listener: &Listener,
     matched: &Matched<'_, ()>,
     request: &Request<'_, H>,
-    answer: &mut Answer,
+    explanation: &mut Explanation,
 ) {
     let rule = matched.entry().rule();
-    let url = Url { authority: question.authority(), path: request.path, prefix_len: matched.prefix_len() };
-    answer.filters = url.views(&listener.filter_chain(rule, None).rule, question);
-    answer.timeouts = timeouts(&rule.timeouts);
-    answer.retry = rule.retry.as_ref().map(retry);
+    let url = Url { authority: query.authority(), path: request.path, prefix_len: matched.prefix_len() };
+    explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
+    explanation.timeouts = timeouts(&rule.timeouts);
+    explanation.retry = rule.retry.as_ref().map(retry);
     match &rule.action {
-        Action::Fail(failure) => respond(answer, failure.status, failure.reason.as_str(), &failure.message),
+        Action::Fail(failure) => {
+            respond(explanation, failure.status, failure.reason.as_str(), &failure.message)
+        }
         Action::Redirect(redirect) => {
-            let location = match url.location(redirect, listener, question) {
+            let location = match url.location(redirect, listener, query) {
                 Ok(location) => location,
                 Err(error) => {
-                    return respond(answer, 500, Reason::RuleInvalid.as_str(), &error.to_string());
+                    return respond(explanation, 500, Reason::RuleInvalid.as_str(), &error.to_string());
                 }
             };
             let (location, status) = (String::from_utf8_lossy(&location).into_owned(), redirect.status);
-            answer.filters.push(FilterView::RequestRedirect { location: location.clone(), status });
-            (answer.outcome, answer.status, answer.location) =
+            explanation.filters.push(FilterView::RequestRedirect { location: location.clone(), status });
+            (explanation.outcome, explanation.status, explanation.location) =
                 (Outcome::Redirect, Some(status), Some(location));
         }
         Action::Forward(forward) => {
@@ -57,10 +59,10 @@ pub(super) fn note<H: HeaderSource + ?Sized>(
             let views = forward
                 .backends
                 .iter()
-                .map(|backend| view(model, (listener, rule), backend, total, (&url, question)));
-            answer.backends = views.collect();
-            answer.outcome = Outcome::Forward;
-            note_if_none_takes_requests(answer);
+                .map(|backend| view(model, (listener, rule), backend, total, (&url, query)));
+            explanation.backends = views.collect();
+            explanation.outcome = Outcome::Forward;
+            record_if_no_backend_serves(explanation);
         }
     }
 }
@@ -78,30 +80,31 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
 }
 
 /// Records that the CORS filter responds instead of a backend.
-pub(super) fn note_preflight(question: &Question, rule: &Rule, answer: &mut Answer) {
-    let allowed = rule.cors().is_some_and(|cors| origin(question).is_some_and(|origin| cors.allows(origin)));
-    let message = if allowed { "the origin may use the rule" } else { "the origin may not use the rule" };
-    respond(answer, 204, Reason::Preflight.as_str(), message);
-    answer.backends.clear();
+pub(super) fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explanation) {
+    let allowed = rule.cors().is_some_and(|cors| origin(query).is_some_and(|origin| cors.allows(origin)));
+    let message = if allowed { "the origin is allowed" } else { "the origin is not allowed" };
+    respond(explanation, 204, Reason::Preflight.as_str(), message);
+    explanation.backends.clear();
 }
 
-fn respond(answer: &mut Answer, status: u16, reason: &'static str, message: &str) {
-    answer.outcome = Outcome::Respond;
-    (answer.status, answer.reason, answer.message) = (Some(status), Some(reason), Some(message.to_owned()));
+fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, message: &str) {
+    explanation.outcome = Outcome::Respond;
+    (explanation.status, explanation.reason, explanation.message) =
+        (Some(status), Some(reason), Some(message.to_owned()));
 }
 
 /// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
 /// endpoints are transient, so that outcome remains `Forward`.
-fn note_if_none_takes_requests(answer: &mut Answer) {
-    let sharing = || answer.backends.iter().filter(|backend| backend.weight > 0);
+fn record_if_no_backend_serves(explanation: &mut Explanation) {
+    let sharing = || explanation.backends.iter().filter(|backend| backend.weight > 0);
     if sharing().any(|backend| backend.status.is_none()) {
         return;
     }
     let lacking = sharing().any(|backend| backend.reason == Some(Reason::NoEndpoint.as_str()));
     let greatest = sharing().rev().max_by_key(|backend| backend.weight).cloned();
     if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = greatest {
-        respond(answer, status, reason, &message.unwrap_or_default());
-        answer.outcome = if lacking { Outcome::Forward } else { Outcome::Respond };
+        respond(explanation, status, reason, &message.unwrap_or_default());
+        explanation.outcome = if lacking { Outcome::Forward } else { Outcome::Respond };
     }
 }
 
@@ -110,20 +113,20 @@ fn view(
     (listener, rule): (&Listener, &Rule),
     backend: &WeightedBackend,
     total: u64,
-    (url, question): (&Url<'_>, &Question),
+    (url, query): (&Url<'_>, &RequestQuery),
 ) -> BackendView {
     let endpoints = match &backend.target {
         Target::Cluster(key) => model.endpoints.get(&key.endpoints),
         Target::Fail(_) => None,
     };
     let endpoints: Vec<EndpointView> =
-        endpoints.iter().flat_map(|endpoints| endpoint_views(endpoints, &question.locality)).collect();
+        endpoints.iter().flat_map(|endpoints| endpoint_views(endpoints, &query.locality)).collect();
     let refusal = match &backend.target {
         Target::Fail(Failure { status, reason, message }) => {
             Some((*status, reason.as_str(), message.as_ref().to_owned()))
         }
         Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
-            Some((503, Reason::NoEndpoint.as_str(), "it has no endpoint that takes requests".to_owned()))
+            Some((503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
         }
         Target::Cluster(_) => None,
     };
@@ -136,7 +139,7 @@ fn view(
         port: backend.port,
         weight: backend.weight,
         share: f64::from(backend.weight) * 100.0 / (total.max(1) as f64),
-        filters: url.views(&chain.backend, question),
+        filters: url.views(&chain.backend, query),
         host,
         path,
         endpoints,
@@ -165,11 +168,11 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, at: &Locality) -> Vec<Endpoi
 }
 
 impl Url<'_> {
-    fn views(&self, filters: &[&Filter], question: &Question) -> Vec<FilterView> {
-        filters.iter().map(|filter| self.view(filter, question)).collect()
+    fn views(&self, filters: &[&Filter], query: &RequestQuery) -> Vec<FilterView> {
+        filters.iter().map(|filter| self.view(filter, query)).collect()
     }
 
-    fn view(&self, filter: &Filter, question: &Question) -> FilterView {
+    fn view(&self, filter: &Filter, query: &RequestQuery) -> FilterView {
         match filter {
             Filter::RequestHeaders(modifier) => FilterView::RequestHeaderModifier(headers(modifier)),
             Filter::ResponseHeaders(modifier) => FilterView::ResponseHeaderModifier(headers(modifier)),
@@ -189,7 +192,7 @@ impl Url<'_> {
                 share: f64::from(mirror.share.numerator) * 100.0 / f64::from(mirror.share.denominator.max(1)),
             },
             Filter::Auth(auth) => view_of_auth(auth, self.path),
-            Filter::Cors(cors) => FilterView::Cors(cors_view(cors, question)),
+            Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
             Filter::Compression(compression) => FilterView::Compression {
                 codings: compression.codings.iter().map(|coding| coding.token().to_owned()).collect(),
                 min_length: compression.min_length,
@@ -222,11 +225,10 @@ impl Url<'_> {
         &self,
         redirect: &Redirect,
         listener: &Listener,
-        question: &Question,
+        query: &RequestQuery,
     ) -> Result<Vec<u8>, RedirectPortTooHigh> {
-        let compiled =
-            CompiledRedirect::compile(redirect, question.scheme, listener.port, question.port_offset)?;
-        let query = question.query.as_deref();
+        let compiled = CompiledRedirect::compile(redirect, query.scheme, listener.port, query.port_offset)?;
+        let query = query.query.as_deref();
         let location = compiled.location(self.host(), self.path, query.map(str::as_bytes), self.prefix_len);
         Ok(location.unwrap_or_default()) // a query always has a host
     }
@@ -245,12 +247,12 @@ fn rewrite(filter: &Filter) -> Option<&RewriteUrl> {
 }
 
 /// The request's Origin header.
-fn origin(question: &Question) -> Option<&[u8]> {
-    let origin = question.headers.iter().find(|(name, _)| name.as_str() == "origin");
+fn origin(query: &RequestQuery) -> Option<&[u8]> {
+    let origin = query.headers.iter().find(|(name, _)| name.as_str() == "origin");
     origin.map(|(_, origin)| origin.as_bytes())
 }
 
-fn cors_view(cors: &Cors, question: &Question) -> CorsView {
+fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
     fn listed<T>(list: &Listed<T>, text: impl Fn(&T) -> &str) -> Vec<String> {
         match list {
             Listed::All => vec!["*".to_owned()],
@@ -267,7 +269,7 @@ fn cors_view(cors: &Cors, question: &Question) -> CorsView {
         allow_headers: listed(&cors.request_headers, |name| name.as_str()),
         expose_headers: listed(&cors.exposed_headers, |name| name.as_str()),
         max_age: cors.max_age,
-        origin_allowed: origin(question).map(|origin| cors.allows(origin)),
+        origin_allowed: origin(query).map(|origin| cors.allows(origin)),
     }
 }
 

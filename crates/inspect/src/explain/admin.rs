@@ -4,39 +4,39 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_proxy::{EndpointsReport, ReportedBackend};
 
 use super::explanation::{EndpointView, Object};
 
 /// The connect and read timeout. The proxy responds from memory.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fetches `/endpoints`.
-pub(super) fn ask(admin: SocketAddr) -> Result<EndpointsReport, Failure> {
-    let answer = exchange(admin).map_err(|error| {
-        Failure::new(format!("the proxy at {admin} cannot be asked: {error}"))
-            .hint("give the address that it was told with --admin")
+pub(super) fn fetch(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
+    let response = exchange(admin).map_err(|error| {
+        FatalError::new(format!("cannot query the proxy at {admin}: {error}"))
+            .hint("use the address that the proxy was started with (--admin)")
     })?;
-    let parts = answer.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200 "));
+    let parts = response.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200 "));
     parts.and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or_else(|| {
-        Failure::new(format!("{admin} does not answer like the admin endpoint of Portcullis"))
-            .hint("give the address that the proxy was told with --admin")
+        FatalError::new(format!("{admin} is not a Portcullis admin endpoint"))
+            .hint("use the address that the proxy was started with (--admin)")
     })
 }
 
 /// Sends the request and reads until the connection closes.
 fn exchange(admin: SocketAddr) -> io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&admin, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut stream = TcpStream::connect_timeout(&admin, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(format!("GET /endpoints HTTP/1.1\r\nHost: {admin}\r\n\r\n").as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response)
 }
 
 /// Overlays the live state of each endpoint. Endpoints that the proxy does not report keep their resolved state.
-pub(super) fn heed<'a>(
+pub(super) fn overlay<'a>(
     report: &EndpointsReport,
     protocol: &str,
     backends: impl Iterator<Item = (&'a Object, Option<u16>, &'a mut [EndpointView])>,

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::explanation::{Object, RuleView};
 
-type Asked<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
+type HeaderRequest<'r> = Request<'r, [(HeaderName, HeaderValue)]>;
 
 /// A rule that was not selected.
 #[derive(Clone, Debug, Serialize)]
@@ -78,7 +78,11 @@ pub(crate) struct ValueView {
 }
 
 /// The rules of a trace other than the winner, each with its closest match.
-pub(super) fn of(traced: &Traced<'_, ()>, table: &ListenerTable<()>, request: &Asked<'_>) -> Vec<Candidate> {
+pub(super) fn of(
+    traced: &Traced<'_, ()>,
+    table: &ListenerTable<()>,
+    request: &HeaderRequest<'_>,
+) -> Vec<Candidate> {
     let shadows = shadowed(table.listener());
     let won = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
     let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
@@ -106,7 +110,7 @@ fn nearness(tried: &Tried<'_, ()>) -> u8 {
     }
 }
 
-fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &Asked<'_>) -> Option<Candidate> {
+fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderRequest<'_>) -> Option<Candidate> {
     let rule = tried.entry.rule();
     let matched = MatchView::of(rule, tried.match_index, tried.hostname)?;
     let (verdict, by, detail) = match tried.verdict {
@@ -154,20 +158,24 @@ fn lost(criterion: Criterion) -> String {
         Criterion::Hostname => "its route's hostname is less specific",
         Criterion::PathKind => "exact paths come first, then regular expressions, then prefixes",
         Criterion::PathLength => "its path is shorter",
-        Criterion::Service => "it asks for fewer characters of the service",
-        Criterion::Call => "it asks for fewer characters of the method",
-        Criterion::Method => "it names no method",
-        Criterion::Headers => "it asks for fewer headers",
-        Criterion::Query => "it asks for fewer query parameters",
-        Criterion::Age => "its route is younger",
-        Criterion::Name => "its route comes later by namespace and name",
+        Criterion::Service => "it matches fewer characters of the service",
+        Criterion::Call => "it matches fewer characters of the method",
+        Criterion::Method => "it has no method match",
+        Criterion::Headers => "it matches fewer headers",
+        Criterion::Query => "it matches fewer query parameters",
+        Criterion::Age => "its route is newer",
+        Criterion::Name => "its route sorts later by namespace and name",
         Criterion::RuleOrder => "it is a later rule of the route",
         Criterion::MatchOrder => "it is a later match of the rule",
     };
     format!("matches too, but {why}")
 }
 
-fn unmatched(mismatch: Mismatch<'_>, view: &MatchView, request: &Asked<'_>) -> (&'static str, String) {
+fn unmatched(
+    mismatch: Mismatch<'_>,
+    view: &MatchView,
+    request: &HeaderRequest<'_>,
+) -> (&'static str, String) {
     match mismatch {
         Mismatch::Path => ("path", format!("path: want {}, got {}", view.path.text(), request.path)),
         Mismatch::Method(want) => ("method", format!("method: want {want}, got {}", request.method)),

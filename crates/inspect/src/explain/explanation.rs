@@ -6,14 +6,14 @@ use portcullis_routing::Matched;
 use serde::Serialize;
 
 use super::candidates::{Candidate, MatchView};
-use super::query::Question;
+use super::query::RequestQuery;
 use super::scheme_name;
 use crate::offline::UnservedRoute;
 
 /// What happens to a request, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Answer {
+pub(crate) struct Explanation {
     pub(crate) outcome: Outcome,
     /// The status of a local reply. A rejected connection has none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,7 +30,7 @@ pub(crate) struct Answer {
     /// The Location of a redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
-    pub(crate) request: Asked,
+    pub(crate) request: RequestView,
     /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
@@ -44,7 +44,7 @@ pub(crate) struct Answer {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listener_filters: Vec<FilterView>,
     /// The port's other listeners that match the host, and why they lost.
-    pub(crate) rival_listeners: Vec<Rival>,
+    pub(crate) rival_listeners: Vec<LosingListener>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) route: Option<Object>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -83,7 +83,7 @@ pub(crate) enum Outcome {
 /// The request in canonical form.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Asked {
+pub(crate) struct RequestView {
     pub(crate) method: String,
     pub(crate) scheme: &'static str,
     pub(crate) host: String,
@@ -142,7 +142,7 @@ pub(crate) struct ListenerView {
 
 /// Another listener that matches the host.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Rival {
+pub(crate) struct LosingListener {
     pub(crate) listener: ListenerView,
     pub(crate) lost: String,
 }
@@ -310,25 +310,25 @@ pub(crate) enum Nearer {
 
 /// Why a request reaches no rule.
 #[derive(Clone, Debug)]
-pub(super) struct Refused {
+pub(super) struct Rejection {
     status: Option<u16>,
     pub(super) reason: Reason,
     pub(super) message: String,
 }
 
-impl Refused {
+impl Rejection {
     /// A local reply with this status.
-    pub(super) fn with(status: u16, reason: Reason, message: String) -> Refused {
-        Refused { status: Some(status), reason, message }
+    pub(super) fn with(status: u16, reason: Reason, message: String) -> Rejection {
+        Rejection { status: Some(status), reason, message }
     }
 
     /// The connection is closed without a response.
-    pub(super) fn unanswered(reason: Reason, message: String) -> Refused {
-        Refused { status: None, reason, message }
+    pub(super) fn closed(reason: Reason, message: String) -> Rejection {
+        Rejection { status: None, reason, message }
     }
 
     /// Whether a typo in the host, port or path could be the cause.
-    pub(super) fn may_be_a_slip(&self) -> bool {
+    pub(super) fn may_be_a_typo(&self) -> bool {
         !matches!(
             self.reason,
             Reason::BadRequest
@@ -340,22 +340,22 @@ impl Refused {
     }
 }
 
-impl Answer {
-    pub(super) fn to(question: &Question) -> Answer {
-        Answer {
+impl Explanation {
+    pub(super) fn to(query: &RequestQuery) -> Explanation {
+        Explanation {
             outcome: Outcome::Reject,
             status: None,
             grpc_status: None,
             reason: None,
             message: None,
             location: None,
-            request: Asked {
-                method: question.method.clone(),
-                scheme: scheme_name(question.scheme),
-                host: question.host().map_or_else(|_| question.server.clone(), std::borrow::Cow::into_owned),
-                port: question.port,
-                path: question.path.clone(),
-                query: question.query.clone(),
+            request: RequestView {
+                method: query.method.clone(),
+                scheme: scheme_name(query.scheme),
+                host: query.host().map_or_else(|_| query.server.clone(), std::borrow::Cow::into_owned),
+                port: query.port,
+                path: query.path.clone(),
+                query: query.query.clone(),
             },
             address: None,
             tls: None,
@@ -381,30 +381,30 @@ impl Answer {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
     }
 
-    pub(super) fn refuse(&mut self, refused: Refused, grpc: bool) {
+    pub(super) fn reject(&mut self, rejection: Rejection, grpc: bool) {
         self.outcome = Outcome::Reject;
-        self.reason = Some(refused.reason.as_str());
-        self.message = Some(refused.message);
-        self.status = refused.status;
+        self.reason = Some(rejection.reason.as_str());
+        self.message = Some(rejection.message);
+        self.status = rejection.status;
         if grpc {
-            self.tell_in_grpc();
+            self.convert_to_grpc();
         }
     }
 
     /// Converts a local error reply to a gRPC trailers-only response.
-    pub(super) fn tell_in_grpc(&mut self) {
+    pub(super) fn convert_to_grpc(&mut self) {
         if let Some(status) = self.status.filter(|status| *status >= 400) {
             let (status, grpc_status) = grpc_answer(status);
             (self.status, self.grpc_status) = (Some(status), Some(grpc_status));
         }
     }
 
-    pub(super) fn meet_listener(&mut self, listener: &Listener) {
+    pub(super) fn set_listener(&mut self, listener: &Listener) {
         self.gateway = Some(Object::of(&listener.id.gateway));
         self.listener = Some(ListenerView::of(listener));
     }
 
-    pub(super) fn meet_rule(&mut self, matched: &Matched<'_, ()>) {
+    pub(super) fn set_rule(&mut self, matched: &Matched<'_, ()>) {
         let rule = matched.entry().rule();
         self.route = Some(Object::of(&rule.id.route));
         self.rule = Some(RuleView::of(rule));

@@ -18,44 +18,45 @@ use portcullis_proxy::Reason;
 use portcullis_routing::{L4Table, PortTable};
 
 use super::action::endpoint_views;
-use super::explanation::{ListenerView, Object, Outcome, Refused, Rival, Tls};
+use super::explanation::{ListenerView, LosingListener, Object, Outcome, Rejection, Tls};
 use super::listeners::{binds, certificate};
-pub(super) use explanation::Answer;
+pub(super) use explanation::Explanation;
 use explanation::{BackendView, Loser, TlsMode};
-pub use query::Question;
+pub use query::ConnectionQuery;
 use query::Scheme;
 pub(super) use text::text;
 
 /// Explains what happens to a connection or datagram.
-pub(super) fn explain(model: &Model, question: &Question) -> Answer {
-    let mut answer = Answer::to(question);
-    if let Err(refused) = follow(model, question, &mut answer) {
-        answer.refuse(&refused);
+pub(super) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
+    let mut explanation = Explanation::to(query);
+    if let Err(rejection) = trace(model, query, &mut explanation) {
+        explanation.reject(&rejection);
     }
-    answer
+    explanation
 }
 
-fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(), Refused> {
-    let (address, port) = entrance(model, question)?;
-    answer.address = Some(address.to_string());
-    let listener = listener(port, question, answer)?;
-    answer.meet_listener(listener);
+fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) -> Result<(), Rejection> {
+    let (address, port) = reached_port(model, query)?;
+    explanation.address = Some(address.to_string());
+    let listener = listener(port, query, explanation)?;
+    explanation.set_listener(listener);
     if matches!(listener.protocol, ListenerProtocol::Https(_) | ListenerProtocol::Http3(_)) {
-        let (name, number) = (&question.host, question.port);
-        answer.outcome = Outcome::Respond;
-        answer.message =
-            Some(format!("the listener takes requests: ask about one, https://{name}:{number}/"));
+        let (name, number) = (&query.host, query.port);
+        explanation.outcome = Outcome::Respond;
+        explanation.message = Some(format!(
+            "the listener serves HTTP: explain a request instead, such as https://{name}:{number}/"
+        ));
         return Ok(());
     }
-    let server_name = question.server_name();
-    if question.scheme == Scheme::Tls {
-        handshake(listener, server_name, answer)?;
+    let server_name = query.server_name();
+    if query.scheme == Scheme::Tls {
+        handshake(listener, server_name, explanation)?;
     }
     let table = L4Table::build(listener.protocol.l4_routes(), None, |_| ());
     // TCP and UDP listeners do not read the SNI, so all their routes match.
-    let asked = server_name.filter(|_| !takes_everything(listener));
+    let asked = server_name.filter(|_| !forwards_everything(listener));
     let route = table.lookup(asked).map(|entry| &entry.route);
-    answer.losers = table
+    explanation.losers = table
         .routes()
         .filter(|other| route.is_none_or(|route| !Arc::ptr_eq(route, other)))
         .map(|other| Loser {
@@ -64,108 +65,112 @@ fn follow(model: &Model, question: &Question, answer: &mut Answer) -> Result<(),
         })
         .collect();
     let route = route.ok_or_else(|| no_route(listener))?;
-    answer.route = Some(Object::of(&route.origin));
-    answer.outcome = Outcome::Forward;
-    note_backends(model, route, &question.locality, answer)
+    explanation.route = Some(Object::of(&route.origin));
+    explanation.outcome = Outcome::Forward;
+    record_backends(model, route, &query.locality, explanation)
 }
 
 /// Finds the port by number, transport and, if the URL has one, IP address. Prefers one with a matching listener.
-fn entrance<'m>(model: &'m Model, question: &Question) -> Result<(SocketAddr, &'m Port), Refused> {
+fn reached_port<'m>(model: &'m Model, query: &ConnectionQuery) -> Result<(SocketAddr, &'m Port), Rejection> {
     let reached = model.ports.iter().filter(|(bind, _)| {
-        Some(bind.port) == question.listener_port()
-            && bind.transport == question.scheme.transport()
-            && question.server_address().is_none_or(|ip| binds(bind.ip, ip))
+        Some(bind.port) == query.listener_port()
+            && bind.transport == query.scheme.transport()
+            && query.server_address().is_none_or(|ip| binds(bind.ip, ip))
     });
     let mut reached = reached.map(|(bind, port)| (SocketAddr::new(bind.ip, bind.port), &**port));
-    let takes = |(_, port): &(SocketAddr, &Port)| found(port, question).is_some();
+    let takes = |(_, port): &(SocketAddr, &Port)| found(port, query).is_some();
     let first = reached.next().ok_or_else(|| {
-        let what = question.scheme.transport_name();
-        let message = format!("no listener is bound to {what} port {}", question.port);
-        Refused::unanswered(Reason::NoListener, message)
+        let what = query.scheme.transport_name();
+        let message = format!("no listener is bound to {what} port {}", query.port);
+        Rejection::closed(Reason::NoListener, message)
     })?;
     if takes(&first) { Ok(first) } else { Ok(reached.find(takes).unwrap_or(first)) }
 }
 
 /// The listener that handles a connection or datagram.
-fn found<'p>(port: &'p Port, question: &Question) -> Option<&'p Arc<Listener>> {
-    if let Some(everything) = port.listeners.iter().find(|listener| takes_everything(listener)) {
+fn found<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<Listener>> {
+    if let Some(everything) = port.listeners.iter().find(|listener| forwards_everything(listener)) {
         return Some(everything);
     }
-    if question.scheme != Scheme::Tls {
+    if query.scheme != Scheme::Tls {
         return None;
     }
     let table = PortTable::build(port, |_, _, _| ());
-    let id = &table.listener_for_sni(question.server_name())?.listener().id;
+    let id = &table.listener_for_sni(query.server_name())?.listener().id;
     port.listeners.iter().find(|listener| listener.id == *id)
 }
 
 /// Whether a listener forwards all traffic on its port.
-fn takes_everything(listener: &Listener) -> bool {
+fn forwards_everything(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
 }
 
 fn listener<'p>(
     port: &'p Port,
-    question: &Question,
-    answer: &mut Answer,
-) -> Result<&'p Arc<Listener>, Refused> {
-    let found = found(port, question);
-    let name = question.server_name();
+    query: &ConnectionQuery,
+    explanation: &mut Explanation,
+) -> Result<&'p Arc<Listener>, Rejection> {
+    let found = found(port, query);
+    let name = query.server_name();
     let rivals = port.listeners.iter().filter(|rival| {
         let takes =
             name.is_some_and(|name| rival.hostname.matches(name)) || rival.hostname == HostPattern::Any;
         let speaks_tls = !matches!(rival.protocol, ListenerProtocol::Http);
         takes && speaks_tls && found.is_some_and(|found| found.id != rival.id)
     });
-    answer.rival_listeners = rivals
+    explanation.rival_listeners = rivals
         .map(|rival| {
             let winner = found.map(|found| found.hostname.to_string()).unwrap_or_default();
             let lost = format!("{} is less specific than {winner}", rival.hostname);
-            Rival { listener: ListenerView::of(rival), lost }
+            LosingListener { listener: ListenerView::of(rival), lost }
         })
         .collect();
-    found.ok_or_else(|| match (question.scheme, name) {
+    found.ok_or_else(|| match (query.scheme, name) {
         (Scheme::Tls, Some(name)) => {
-            let message = format!("no listener takes the server name {name}: the connection is closed");
-            Refused::unanswered(Reason::UnknownServerName, message)
+            let message = format!("no listener matches the server name {name}: the connection is closed");
+            Rejection::closed(Reason::UnknownServerName, message)
         }
         (Scheme::Tls, None) => {
-            let message = "without a server name only a listener without a hostname takes a connection";
-            Refused::unanswered(Reason::UnknownServerName, message.to_owned())
+            let message = "a connection without a server name only matches a listener without a hostname";
+            Rejection::closed(Reason::UnknownServerName, message.to_owned())
         }
         (scheme, _) => {
             let spoken: Vec<&str> = port.listeners.iter().map(|one| one.protocol.as_str()).collect();
             let (spoken, asked) = (spoken.join(", "), scheme.transport_name());
-            let message = format!("port {} speaks {spoken}, and is no {asked} listener's", question.port);
-            Refused::unanswered(Reason::NoListener, message)
+            let message = format!("port {} serves {spoken} and has no {asked} listener", query.port);
+            Rejection::closed(Reason::NoListener, message)
         }
     })
 }
 
 /// Records the listener's TLS mode and certificate.
-fn handshake(listener: &Listener, server_name: Option<&str>, answer: &mut Answer) -> Result<(), Refused> {
-    answer.tls_mode = Some(match &listener.protocol {
+fn handshake(
+    listener: &Listener,
+    server_name: Option<&str>,
+    explanation: &mut Explanation,
+) -> Result<(), Rejection> {
+    explanation.tls_mode = Some(match &listener.protocol {
         ListenerProtocol::TlsTerminate(..) => TlsMode::Terminate,
         _ => TlsMode::Passthrough,
     });
-    let tls = answer.tls.insert(Tls {
+    let tls = explanation.tls.insert(Tls {
         server_name: server_name.map(str::to_owned),
         listener: Some(ListenerView::of(listener)),
         certificate: certificate(listener, server_name),
     });
-    if answer.tls_mode == Some(TlsMode::Terminate) && tls.certificate.is_none() {
+    if explanation.tls_mode == Some(TlsMode::Terminate) && tls.certificate.is_none() {
         let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
-        return Err(Refused::unanswered(Reason::NoCertificate, message));
+        return Err(Rejection::closed(Reason::NoCertificate, message));
     }
     Ok(())
 }
 
-fn no_route(listener: &Listener) -> Refused {
+fn no_route(listener: &Listener) -> Rejection {
     let message = match listener.protocol.l4_routes().len() {
         0 => format!("no route is attached to listener {}", listener.id),
-        _ => format!("no route of listener {} has a hostname that takes the server name", listener.id),
+        _ => format!("no route of listener {} has a hostname that matches the server name", listener.id),
     };
-    Refused::unanswered(Reason::NoRule, message)
+    Rejection::closed(Reason::NoRule, message)
 }
 
 /// Why a route lost.
@@ -178,21 +183,26 @@ fn why_not(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>)
         taking.max_by_key(|host| host.rank()).cloned()
     };
     match (best(route), winner.and_then(best)) {
-        (None, _) => "none of its hostnames takes the server name".to_owned(),
+        (None, _) => "none of its hostnames matches the server name".to_owned(),
         (Some(own), Some(other)) if own != other => format!("{own} is less specific than {other}"),
-        _ => "it is younger, or comes later by its name, and one route serves alone".to_owned(),
+        _ => "only one route can serve, and this one is newer or sorts later by name".to_owned(),
     }
 }
 
 /// Records the backends of a route.
-fn note_backends(model: &Model, route: &L4Route, at: &Locality, answer: &mut Answer) -> Result<(), Refused> {
+fn record_backends(
+    model: &Model,
+    route: &L4Route,
+    at: &Locality,
+    explanation: &mut Explanation,
+) -> Result<(), Rejection> {
     let total: u64 = route.backends.iter().map(|backend| u64::from(backend.weight)).sum();
-    answer.backends = route.backends.iter().map(|backend| view(model, backend, total, at)).collect();
+    explanation.backends = route.backends.iter().map(|backend| view(model, backend, total, at)).collect();
     match (route.backends.len(), total) {
-        (0, _) => Err(Refused::unanswered(Reason::NoBackends, "the route has no backends".to_owned())),
+        (0, _) => Err(Rejection::closed(Reason::NoBackends, "the route has no backends".to_owned())),
         (_, 0) => {
             let message = "no backend of the route has a weight above 0".to_owned();
-            Err(Refused::unanswered(Reason::ZeroWeight, message))
+            Err(Rejection::closed(Reason::ZeroWeight, message))
         }
         _ => Ok(()),
     }
@@ -209,7 +219,7 @@ fn view(model: &Model, backend: &WeightedBackend, total: u64, at: &Locality) -> 
             (Some(reason.as_str()), Some(message.as_ref().to_owned()))
         }
         Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
-            (Some(Reason::NoEndpoint.as_str()), Some("it has no endpoint that takes connections".to_owned()))
+            (Some(Reason::NoEndpoint.as_str()), Some("it has no available endpoint".to_owned()))
         }
         Target::Cluster(_) => (None, None),
     };

@@ -8,75 +8,78 @@ use portcullis_model::{BindAddress, Certificate, HostPattern, Listener, Model, T
 use portcullis_proxy::Reason;
 use portcullis_routing::{ListenerTable, PortTable, Scheme};
 
-use super::explanation::{Answer, CertificateView, ListenerView, Object, Refused, Rival, Tls};
-use super::query::Question;
+use super::explanation::{
+    CertificateView, Explanation, ListenerView, LosingListener, Object, Rejection, Tls,
+};
+use super::query::RequestQuery;
 
 /// The port that a client reaches.
-pub(super) struct Entrance {
+pub(super) struct ReachedPort {
     pub(super) address: SocketAddr,
     table: PortTable<()>,
 }
 
-impl Entrance {
+impl ReachedPort {
     /// Finds the port by number and, if the URL has one, IP address. Of several addresses it prefers the first with
     /// a listener for the host.
-    pub(super) fn find(model: &Model, question: &Question) -> Result<Entrance, Refused> {
+    pub(super) fn find(model: &Model, query: &RequestQuery) -> Result<ReachedPort, Rejection> {
         let reached = |bind: &BindAddress| {
-            Some(bind.port) == question.listener_port()
+            Some(bind.port) == query.listener_port()
                 && bind.transport == Transport::Tcp
-                && question.server_address().is_none_or(|ip| binds(bind.ip, ip))
+                && query.server_address().is_none_or(|ip| binds(bind.ip, ip))
         };
-        let mut entrances =
-            model.ports.iter().filter(|(bind, _)| reached(bind)).map(|(bind, port)| Entrance {
+        let mut ports =
+            model.ports.iter().filter(|(bind, _)| reached(bind)).map(|(bind, port)| ReachedPort {
                 address: SocketAddr::new(bind.ip, bind.port),
                 table: PortTable::build(port, |_, _, _| ()),
             });
-        let takes = |entrance: &Entrance| {
-            let host = question.host().ok();
-            host.and_then(|host| entrance.table.listener_for_host(question.scheme, &host).map(drop)).is_some()
+        let takes = |reached_port: &ReachedPort| {
+            let host = query.host().ok();
+            host.and_then(|host| reached_port.table.listener_for_host(query.scheme, &host).map(drop))
+                .is_some()
         };
-        let first = entrances.next().ok_or_else(|| {
-            let message = format!("no listener is bound to port {}", question.port);
-            Refused::unanswered(Reason::NoListener, message)
+        let first = ports.next().ok_or_else(|| {
+            let message = format!("no listener is bound to port {}", query.port);
+            Rejection::closed(Reason::NoListener, message)
         })?;
-        if takes(&first) { Ok(first) } else { Ok(entrances.find(takes).unwrap_or(first)) }
+        if takes(&first) { Ok(first) } else { Ok(ports.find(takes).unwrap_or(first)) }
     }
 
     /// Simulates the TLS handshake, if there is one, and returns the listener that the SNI selects.
     pub(super) fn connect(
         &self,
-        question: &Question,
-        answer: &mut Answer,
-    ) -> Result<Option<Arc<Listener>>, Refused> {
+        query: &RequestQuery,
+        explanation: &mut Explanation,
+    ) -> Result<Option<Arc<Listener>>, Rejection> {
         let speaks = |scheme| self.table.hostnames(scheme).next().is_some();
-        let handshake = |message| Err(Refused::unanswered(Reason::TlsHandshake, message));
-        match question.scheme {
+        let handshake = |message| Err(Rejection::closed(Reason::TlsHandshake, message));
+        match query.scheme {
             Scheme::Http if speaks(Scheme::Http) => return Ok(None),
-            Scheme::Http => return handshake(format!("port {} speaks TLS only", question.port)),
+            Scheme::Http => return handshake(format!("port {} only accepts TLS", query.port)),
             Scheme::Https if speaks(Scheme::Https) => {}
-            Scheme::Https => return handshake(format!("port {} does not speak TLS", question.port)),
+            Scheme::Https => return handshake(format!("port {} does not accept TLS", query.port)),
         }
-        let server_name = question.server_name();
-        let tls = answer.tls.insert(Tls {
+        let server_name = query.server_name();
+        let tls = explanation.tls.insert(Tls {
             server_name: server_name.map(str::to_owned),
             listener: None,
             certificate: None,
         });
         let Some(table) = self.table.listener_for_sni(server_name) else {
             let message = match server_name {
-                Some(name) => format!("no listener takes the server name {name}: the connection is closed"),
+                Some(name) => format!("no listener matches the server name {name}: the connection is closed"),
                 None => {
-                    "without a server name only a listener without a hostname takes a connection".to_owned()
+                    "a connection without a server name only matches a listener without a hostname".to_owned()
                 }
             };
-            return Err(Refused::unanswered(Reason::UnknownServerName, message));
+            return Err(Rejection::closed(Reason::UnknownServerName, message));
         };
         let listener = Arc::clone(table.listener());
         tls.listener = Some(ListenerView::of(&listener));
         tls.certificate = certificate(&listener, server_name);
         if tls.certificate.is_none() {
             let message = format!("listener {} has no usable certificate: the handshake fails", listener.id);
-            return Err(Refused::unanswered(Reason::NoCertificate, message));
+            return Err(Rejection::closed(Reason::NoCertificate, message));
         }
         Ok(Some(listener))
     }
@@ -84,40 +87,40 @@ impl Entrance {
     /// The listener that handles the request.
     pub(super) fn listener(
         &self,
-        question: &Question,
+        query: &RequestQuery,
         connection: Option<&Listener>,
         host: &str,
-        answer: &mut Answer,
-    ) -> Result<&Arc<ListenerTable<()>>, Refused> {
-        let mut taking = self.table.listeners_for_host(question.scheme, host);
+        explanation: &mut Explanation,
+    ) -> Result<&Arc<ListenerTable<()>>, Rejection> {
+        let mut taking = self.table.listeners_for_host(query.scheme, host);
         let best = taking.next();
         let winner = best.map(|best| best.listener().hostname.to_string()).unwrap_or_default();
-        answer.rival_listeners = taking
-            .map(|rival| Rival {
+        explanation.rival_listeners = taking
+            .map(|rival| LosingListener {
                 listener: ListenerView::of(rival.listener()),
                 lost: format!("{} is less specific than {winner}", rival.listener().hostname),
             })
             .collect();
         let found = match connection {
             Some(connection) => self.table.listener_on_connection(connection, host),
-            None => Ok(self.table.listener_for_host(question.scheme, host)),
+            None => Ok(self.table.listener_for_host(query.scheme, host)),
         };
         let found = found.map_err(|misdirected| {
             if let Some(best) = best {
-                answer.meet_listener(best.listener());
+                explanation.set_listener(best.listener());
             }
-            Refused::with(421, Reason::Misdirected, misdirected.to_string())
+            Rejection::with(421, Reason::Misdirected, misdirected.to_string())
         })?;
         found.ok_or_else(|| {
-            let message = format!("no listener of port {} takes the host {host:?}", question.port);
-            Refused::with(404, Reason::NoListener, message)
+            let message = format!("no listener of port {} matches the host {host:?}", query.port);
+            Rejection::with(404, Reason::NoListener, message)
         })
     }
 }
 
 /// Whether a socket bound to `bound` accepts connections to `target`.
-pub(super) fn binds(bound: IpAddr, asked: IpAddr) -> bool {
-    bound == asked || (bound.is_unspecified() && (bound.is_ipv6() || asked.is_ipv4()))
+pub(super) fn binds(bound: IpAddr, target: IpAddr) -> bool {
+    bound == target || (bound.is_unspecified() && (bound.is_ipv6() || target.is_ipv4()))
 }
 
 /// The certificate that matches the SNI, or else the first. A client that does not support its key type would get

@@ -7,11 +7,11 @@ use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, HeaderValue, Loca
 use portcullis_proxy::Reason;
 use portcullis_routing::{Authority, Scheme, canonical_path, is_grpc};
 
-use super::explanation::Refused;
+use super::explanation::Rejection;
 
 /// A request as a client would send it.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct RequestQuery {
     pub(crate) method: String,
     pub(crate) scheme: Scheme,
     /// The host that the client connects to, and its SNI; in canonical form.
@@ -33,12 +33,12 @@ pub struct Question {
 
 /// Why the input is not a valid request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QuestionError {
+pub enum QueryError {
     /// The method is not a token.
     #[error("{0:?} is not a method")]
     Method(String),
     /// The URL's scheme is not supported.
-    #[error("the scheme {0:?} is none of http, https, tls, tcp and udp")]
+    #[error("the scheme {0:?} is not one of http, https, tls, tcp or udp")]
     Scheme(String),
     /// The URL's host is missing or invalid.
     #[error("the URL's host: {0}")]
@@ -48,43 +48,43 @@ pub enum QuestionError {
     Header(String),
 }
 
-impl QuestionError {
+impl QueryError {
     /// Whether the error is in the method or URL, not in a header.
-    pub const fn is_of_url(&self) -> bool {
+    pub const fn is_in_url(&self) -> bool {
         !matches!(self, Self::Header(_))
     }
 }
 
-impl Question {
+impl RequestQuery {
     /// Parses a URL (`http://` by default) and headers in curl's form, `Name: value`. A Host header replaces the
     /// URL's host in the request, but not the SNI.
-    pub fn new(method: &str, url: &str, headers: &[String]) -> Result<Question, QuestionError> {
+    pub fn new(method: &str, url: &str, headers: &[String]) -> Result<RequestQuery, QueryError> {
         let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
         let scheme = match scheme.to_ascii_lowercase().as_str() {
             "http" => Scheme::Http,
             "https" => Scheme::Https,
-            _ => return Err(QuestionError::Scheme(scheme.to_owned())),
+            _ => return Err(QueryError::Scheme(scheme.to_owned())),
         };
         if HeaderName::new(method).is_none() {
-            return Err(QuestionError::Method(method.to_owned())); // both are tokens
+            return Err(QueryError::Method(method.to_owned())); // both are tokens
         }
         let rest = rest.split('#').next().unwrap_or_default(); // clients do not send the fragment
         let end = rest.find(['/', '?']).unwrap_or(rest.len());
         let (authority, target) = rest.split_at(end);
         if authority.contains('@') {
-            let message = "a request carries no user information there; write -H 'Authorization: …'";
-            return Err(QuestionError::Host(message.to_owned()));
+            let message = "user information is not allowed; use -H 'Authorization: …'";
+            return Err(QueryError::Host(message.to_owned()));
         }
-        let server = Authority::parse(authority).map_err(|error| QuestionError::Host(error.to_string()))?;
+        let server = Authority::parse(authority).map_err(|error| QueryError::Host(error.to_string()))?;
         if server.host.is_empty() {
-            return Err(QuestionError::Host("it is missing".to_owned()));
+            return Err(QueryError::Host("it is missing".to_owned()));
         }
         let (path, query) = match target.split_once('?') {
             Some((path, query)) => (path, Some(query.to_owned())),
             None => (target, None),
         };
         let well_known = if scheme == Scheme::Http { 80 } else { 443 };
-        Ok(Question {
+        Ok(RequestQuery {
             method: method.to_owned(),
             scheme,
             port: server.port.unwrap_or(well_known),
@@ -100,34 +100,34 @@ impl Question {
 
     /// Sets the offset that the engine adds to every listener port.
     #[must_use]
-    pub fn behind_offset(self, port_offset: u16) -> Question {
-        Question { port_offset, ..self }
+    pub fn with_port_offset(self, port_offset: u16) -> RequestQuery {
+        RequestQuery { port_offset, ..self }
     }
 
     /// Sets the proxy's node and zone.
     #[must_use]
-    pub fn at(self, locality: Locality) -> Question {
-        Question { locality, ..self }
+    pub fn at(self, locality: Locality) -> RequestQuery {
+        RequestQuery { locality, ..self }
     }
 
     /// Sets the headers that the listener's filters, if there are any, are assumed to set.
-    pub fn granted(self, headers: &[String]) -> Result<Question, QuestionError> {
-        Ok(Question { granted: parse_headers(headers)?, ..self })
+    pub fn granted(self, headers: &[String]) -> Result<RequestQuery, QueryError> {
+        Ok(RequestQuery { granted: parse_headers(headers)?, ..self })
     }
 
     /// The request after the listener's filters: headers that an authorization service controls are removed, and
     /// the granted ones added. The host is kept.
     #[must_use]
-    pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> Question {
-        let said = filters.iter().flat_map(|filter| match &filter.protocol {
+    pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
+        let summary = filters.iter().flat_map(|filter| match &filter.protocol {
             AuthProtocol::Http { response_headers, .. } => response_headers.as_slice(),
             AuthProtocol::Grpc => &[],
         });
-        let replaced: Vec<&HeaderName> = said.chain(self.granted.iter().map(|(name, _)| name)).collect();
+        let replaced: Vec<&HeaderName> = summary.chain(self.granted.iter().map(|(name, _)| name)).collect();
         let is_host = |name: &HeaderName| name.as_str() == "host";
         let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !replaced.contains(&name));
         let granted = self.granted.iter().filter(|(name, _)| !is_host(name));
-        Question { headers: kept.chain(granted).cloned().collect(), ..self.clone() }
+        RequestQuery { headers: kept.chain(granted).cloned().collect(), ..self.clone() }
     }
 
     /// The listener port that the client reaches, after removing the offset.
@@ -142,18 +142,18 @@ impl Question {
 
     /// The canonical path. A request target must be printable ASCII (RFC 9112 §3.2); anything else must be
     /// percent-encoded.
-    pub(super) fn canonical_path(&self) -> Result<Cow<'_, str>, Refused> {
-        let bad = |message: String| Refused::with(400, Reason::BadRequest, message);
+    pub(super) fn canonical_path(&self) -> Result<Cow<'_, str>, Rejection> {
+        let bad = |message: String| Rejection::with(400, Reason::BadRequest, message);
         let mut target = self.path.chars().chain(self.query().chars());
         match target.find(|found| !found.is_ascii_graphic()) {
-            Some(found) => Err(bad(format!("no target contains {found:?}; clients percent-encode it"))),
+            Some(found) => Err(bad(format!("a request target cannot contain {found:?}; percent-encode it"))),
             None => canonical_path(&self.path).map_err(|error| bad(error.to_string())),
         }
     }
 
     /// The request's host, in canonical form.
-    pub(super) fn host(&self) -> Result<Cow<'_, str>, Refused> {
-        let bad = |message: String| Refused::with(400, Reason::BadRequest, message);
+    pub(super) fn host(&self) -> Result<Cow<'_, str>, Rejection> {
+        let bad = |message: String| Rejection::with(400, Reason::BadRequest, message);
         let mut hosts = self.headers.iter().filter(|(name, _)| name.as_str() == "host");
         let (Some((_, host)), None) = (hosts.next(), hosts.next()) else {
             return Err(bad("the request has more than one Host".to_owned()));
@@ -187,12 +187,12 @@ impl Question {
     }
 }
 
-fn parse_headers(headers: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, QuestionError> {
+fn parse_headers(headers: &[String]) -> Result<Vec<(HeaderName, HeaderValue)>, QueryError> {
     let parse = |line: &String| {
         let (name, value) = line.split_once(':')?;
         Some((HeaderName::new(name)?, HeaderValue::new(value.as_bytes())?))
     };
-    headers.iter().map(|line| parse(line).ok_or_else(|| QuestionError::Header(line.clone()))).collect()
+    headers.iter().map(|line| parse(line).ok_or_else(|| QueryError::Header(line.clone()))).collect()
 }
 
 fn with_host(mut headers: Vec<(HeaderName, HeaderValue)>, authority: &str) -> Vec<(HeaderName, HeaderValue)> {
@@ -207,19 +207,16 @@ fn with_host(mut headers: Vec<(HeaderName, HeaderValue)>, authority: &str) -> Ve
 mod tests {
     use super::*;
 
-    fn ask(url: &str) -> Question {
-        Question::new("GET", url, &[]).unwrap()
+    fn ask(url: &str) -> RequestQuery {
+        RequestQuery::new("GET", url, &[]).unwrap()
     }
 
     #[test]
     fn a_url_is_parsed() {
-        let question = ask("https://A.example:8443/x/y?q=1#f");
-        assert_eq!(
-            (question.scheme, question.server.as_str(), question.port),
-            (Scheme::Https, "a.example", 8443)
-        );
-        assert_eq!((question.path.as_str(), question.query()), ("/x/y", "q=1"));
-        assert_eq!(question.host().unwrap(), "a.example");
+        let query = ask("https://A.example:8443/x/y?q=1#f");
+        assert_eq!((query.scheme, query.server.as_str(), query.port), (Scheme::Https, "a.example", 8443));
+        assert_eq!((query.path.as_str(), query.query()), ("/x/y", "q=1"));
+        assert_eq!(query.host().unwrap(), "a.example");
         let bare = ask("a.example?q");
         assert_eq!((bare.scheme, bare.port, bare.path.as_str(), bare.query()), (Scheme::Http, 80, "/", "q"));
         assert_eq!(ask("https://a.example").port, 443);
@@ -238,9 +235,10 @@ mod tests {
     /// As with curl, the Host header applies to the request and the URL's host to the handshake.
     #[test]
     fn a_host_header_replaces_the_host_and_not_the_server_name() {
-        let question = Question::new("GET", "https://a.example/", &["Host: b.example:1".to_owned()]).unwrap();
-        assert_eq!(question.server_name(), Some("a.example"));
-        assert_eq!(question.host().unwrap(), "b.example");
+        let query =
+            RequestQuery::new("GET", "https://a.example/", &["Host: b.example:1".to_owned()]).unwrap();
+        assert_eq!(query.server_name(), Some("a.example"));
+        assert_eq!(query.host().unwrap(), "b.example");
     }
 
     #[test]
@@ -251,16 +249,13 @@ mod tests {
 
     #[test]
     fn invalid_requests_are_rejected() {
-        let refused =
-            |method, url, header: &str| Question::new(method, url, &[header.to_owned()]).unwrap_err();
-        assert_eq!(refused("G T", "a/", "x: y"), QuestionError::Method("G T".into()));
-        assert_eq!(refused("GET", "ftp://a/", "x: y"), QuestionError::Scheme("ftp".into()));
-        assert!(matches!(refused("GET", "http:///x", "x: y"), QuestionError::Host(_)));
-        let userinfo = refused("GET", "u:p@a/x", "x: y").to_string();
-        assert_eq!(
-            userinfo,
-            "the URL's host: a request carries no user information there; write -H 'Authorization: …'"
-        );
-        assert_eq!(refused("GET", "a/", "x"), QuestionError::Header("x".into()));
+        let rejection =
+            |method, url, header: &str| RequestQuery::new(method, url, &[header.to_owned()]).unwrap_err();
+        assert_eq!(rejection("G T", "a/", "x: y"), QueryError::Method("G T".into()));
+        assert_eq!(rejection("GET", "ftp://a/", "x: y"), QueryError::Scheme("ftp".into()));
+        assert!(matches!(rejection("GET", "http:///x", "x: y"), QueryError::Host(_)));
+        let userinfo = rejection("GET", "u:p@a/x", "x: y").to_string();
+        assert_eq!(userinfo, "the URL's host: user information is not allowed; use -H 'Authorization: …'");
+        assert_eq!(rejection("GET", "a/", "x"), QueryError::Header("x".into()));
     }
 }

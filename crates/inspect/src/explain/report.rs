@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use serde::Serialize;
 
-use super::{Answer, Question, admin, explain, l4, text};
+use super::{Explanation, RequestQuery, admin, explain, l4, text};
 use crate::Offline;
 use crate::render::Paint;
 
@@ -13,9 +13,9 @@ use crate::render::Paint;
 #[derive(Debug)]
 pub enum Query {
     /// An HTTP request.
-    Request(Question),
+    Request(RequestQuery),
     /// A TCP or TLS connection, or a UDP datagram.
-    Connection(l4::Question),
+    Connection(l4::ConnectionQuery),
 }
 
 /// What happens to the traffic, and why. It serializes to the output of `explain -o json`.
@@ -26,8 +26,8 @@ pub struct Report(Layer);
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Layer {
-    Http(Box<Answer>),
-    L4(Box<l4::Answer>),
+    Http(Box<Explanation>),
+    L4(Box<l4::Explanation>),
 }
 
 impl Query {
@@ -35,22 +35,24 @@ impl Query {
     ///
     /// # Errors
     /// If the admin endpoint cannot be queried.
-    pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, Failure> {
+    pub fn explain(&self, offline: &Offline, admin: Option<SocketAddr>) -> Result<Report, FatalError> {
         let model = &offline.resolver.resolved().model;
-        let live = admin.map(admin::ask).transpose()?;
+        let live = admin.map(admin::fetch).transpose()?;
         Ok(Report(match self {
-            Query::Request(question) => {
-                let mut answer = explain(model, question);
-                answer.not_served = offline.unserved_routes(&answer.request.host, question.listener_port());
-                live.iter().for_each(|report| admin::heed(report, "TCP", answer.endpoints()));
-                Layer::Http(Box::new(answer))
+            Query::Request(query) => {
+                let mut explanation = explain(model, query);
+                explanation.not_served =
+                    offline.unserved_routes(&explanation.request.host, query.listener_port());
+                live.iter().for_each(|report| admin::overlay(report, "TCP", explanation.endpoints()));
+                Layer::Http(Box::new(explanation))
             }
-            Query::Connection(question) => {
-                let mut answer = l4::explain(model, question);
-                answer.not_served = offline.unserved_routes(&question.host, question.listener_port());
-                live.iter()
-                    .for_each(|report| admin::heed(report, question.transport_name(), answer.endpoints()));
-                Layer::L4(Box::new(answer))
+            Query::Connection(query) => {
+                let mut explanation = l4::explain(model, query);
+                explanation.not_served = offline.unserved_routes(&query.host, query.listener_port());
+                live.iter().for_each(|report| {
+                    admin::overlay(report, query.transport_name(), explanation.endpoints())
+                });
+                Layer::L4(Box::new(explanation))
             }
         }))
     }
@@ -60,13 +62,13 @@ impl Report {
     /// The human-readable form.
     pub fn text(&self, paint: Paint) -> String {
         match &self.0 {
-            Layer::Http(answer) => text(answer, paint),
-            Layer::L4(answer) => l4::text(answer, paint),
+            Layer::Http(explanation) => text(explanation, paint),
+            Layer::L4(explanation) => l4::text(explanation, paint),
         }
     }
 
     /// Whether listener filters run before route matching.
     pub fn has_listener_filters(&self) -> bool {
-        matches!(&self.0, Layer::Http(answer) if !answer.listener_filters.is_empty())
+        matches!(&self.0, Layer::Http(explanation) if !explanation.listener_filters.is_empty())
     }
 }

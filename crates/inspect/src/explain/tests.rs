@@ -14,9 +14,9 @@ use portcullis_model::{
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};
 
-use super::admin::heed;
+use super::admin::overlay;
 use super::explanation::Outcome;
-use super::{Question, explain, text};
+use super::{RequestQuery, explain, text};
 use crate::render::Paint;
 
 fn origin(kind: &str, name: &str) -> Origin {
@@ -101,8 +101,8 @@ fn model(listeners: Vec<Arc<Listener>>) -> Model {
 fn ask(model: &Model, url: &str, headers: &[&str]) -> Value {
     let (method, url) = url.split_once(' ').unwrap_or(("GET", url));
     let headers: Vec<String> = headers.iter().map(|header| (*header).to_owned()).collect();
-    let answer = explain(model, &Question::new(method, url, &headers).unwrap());
-    serde_json::to_value(answer).unwrap()
+    let explanation = explain(model, &RequestQuery::new(method, url, &headers).unwrap());
+    serde_json::to_value(explanation).unwrap()
 }
 
 fn clear(routes: Vec<Arc<Route>>) -> Model {
@@ -119,28 +119,28 @@ fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
     forwarding.filters = vec![Filter::Rewrite(rewrite)];
     forwarding.timeouts.request = Some(std::time::Duration::from_millis(1500));
     let model = clear(vec![route("r", &["a.test"], vec![forwarding, rule(prefix("/"), to(&[("a", 1)]))])]);
-    let answer = ask(&model, "http://a.test/v1/x?q=1", &[]);
-    assert_eq!(answer["outcome"], "forward");
-    assert_eq!(answer.get("status"), None);
-    assert_eq!(answer["gateway"], json!({"kind": "Gateway", "namespace": "default", "name": "gw"}));
-    assert_eq!(answer["listener"]["name"], "web");
-    assert_eq!(answer["route"], json!({"kind": "HTTPRoute", "namespace": "default", "name": "r"}));
-    assert_eq!(answer["rule"], json!({"index": 0}));
+    let explanation = ask(&model, "http://a.test/v1/x?q=1", &[]);
+    assert_eq!(explanation["outcome"], "forward");
+    assert_eq!(explanation.get("status"), None);
+    assert_eq!(explanation["gateway"], json!({"kind": "Gateway", "namespace": "default", "name": "gw"}));
+    assert_eq!(explanation["listener"]["name"], "web");
+    assert_eq!(explanation["route"], json!({"kind": "HTTPRoute", "namespace": "default", "name": "r"}));
+    assert_eq!(explanation["rule"], json!({"index": 0}));
     assert_eq!(
-        answer["match"],
+        explanation["match"],
         json!({"index": 0, "hostname": "a.test", "path": {"type": "PathPrefix", "value": "/v1"}})
     );
     assert_eq!(
-        answer["filters"],
+        explanation["filters"],
         json!([{
             "type": "URLRewrite",
             "host": {"before": "a.test", "after": "inner.test"},
             "path": {"before": "/v1/x", "after": "/x"},
         }])
     );
-    assert_eq!(answer["timeouts"], json!({"request": "1500ms"}));
+    assert_eq!(explanation["timeouts"], json!({"request": "1500ms"}));
     assert_eq!(
-        answer["backends"],
+        explanation["backends"],
         json!([
             {
                 "object": {"kind": "Service", "namespace": "default", "name": "a"},
@@ -154,13 +154,13 @@ fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
                 "object": {"kind": "Service", "namespace": "default", "name": "empty"},
                 "port": 80, "weight": 1, "share": 25.0, "filters": [], "host": "inner.test", "path": "/x",
                 "endpoints": [], "status": 503, "reason": "no_endpoint",
-                "message": "it has no endpoint that takes requests",
+                "message": "it has no available endpoint",
             },
         ])
     );
-    assert_eq!(answer["candidates"][0]["verdict"], "lost");
-    assert_eq!(answer["candidates"][0]["by"], "pathLength");
-    assert_eq!(answer["candidates"][0]["rule"], json!({"index": 1}));
+    assert_eq!(explanation["candidates"][0]["verdict"], "lost");
+    assert_eq!(explanation["candidates"][0]["by"], "pathLength");
+    assert_eq!(explanation["candidates"][0]["rule"], json!({"index": 1}));
 }
 
 #[test]
@@ -169,9 +169,10 @@ fn a_backends_rewrite_replaces_what_the_rule_matched() {
     let change = Some(PathRewrite::Prefix(ReplacementPath::new("/own").unwrap()));
     own.filters = vec![Filter::Rewrite(RewriteUrl { hostname: None, path: change })];
     let forward = Action::Forward(Forward { backends: vec![own] });
-    let answer = ask(&clear(vec![route("r", &[], vec![rule(prefix("/v1"), forward)])]), "http://a/v1/x", &[]);
-    assert_eq!(answer["backends"][0]["path"], "/own/x");
-    assert_eq!(answer["backends"][0]["host"], "a");
+    let explanation =
+        ask(&clear(vec![route("r", &[], vec![rule(prefix("/v1"), forward)])]), "http://a/v1/x", &[]);
+    assert_eq!(explanation["backends"][0]["path"], "/own/x");
+    assert_eq!(explanation["backends"][0]["host"], "a");
 }
 
 /// A RequestHeaderModifier may set Host, too, and a backend's own filters come last.
@@ -191,8 +192,8 @@ fn a_host_that_a_filter_sets_is_the_one_forwarded() {
         own.filters = of_backend;
         let mut rule = rule(prefix("/"), Action::Forward(Forward { backends: vec![own] }));
         rule.filters = of_rule;
-        let answer = ask(&clear(vec![route("r", &[], vec![rule])]), "http://a/", &[]);
-        assert_eq!(answer["backends"][0]["host"], host);
+        let explanation = ask(&clear(vec![route("r", &[], vec![rule])]), "http://a/", &[]);
+        assert_eq!(explanation["backends"][0]["host"], host);
     }
 }
 
@@ -213,13 +214,13 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
     let ask = |method: &str, asked: &str| {
         ask(&model, "OPTIONS http://a.test/", &[&format!("origin: {method}"), &format!("{asked}: PUT")])
     };
-    let answer = ask("https://a.b.test", "access-control-request-method");
-    assert_eq!((&answer["rule"]["index"], &answer["outcome"]), (&json!(0), &json!("respond")));
-    assert_eq!((&answer["status"], &answer["reason"]), (&json!(204), &json!("cors_preflight")));
-    assert_eq!(answer["filters"][0]["originAllowed"], json!(true));
-    assert_eq!(answer["filters"][0]["allowOrigins"], json!(["https://*.b.test:443"]));
-    let answer = ask("https://b.test", "access-control-request-method");
-    assert_eq!(answer["message"], "the origin may not use the rule");
+    let explanation = ask("https://a.b.test", "access-control-request-method");
+    assert_eq!((&explanation["rule"]["index"], &explanation["outcome"]), (&json!(0), &json!("respond")));
+    assert_eq!((&explanation["status"], &explanation["reason"]), (&json!(204), &json!("cors_preflight")));
+    assert_eq!(explanation["filters"][0]["originAllowed"], json!(true));
+    assert_eq!(explanation["filters"][0]["allowOrigins"], json!(["https://*.b.test:443"]));
+    let explanation = ask("https://b.test", "access-control-request-method");
+    assert_eq!(explanation["message"], "the origin is not allowed");
     assert_eq!(ask("https://a.b.test", "x")["rule"]["index"], json!(1), "no preflight request");
 }
 
@@ -228,11 +229,11 @@ fn a_redirect_has_its_location() {
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
     let model = clear(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
-    let answer = ask(&model, "http://a.test/x?y=z", &[]);
-    assert_eq!((&answer["outcome"], &answer["status"]), (&json!("redirect"), &json!(301)));
-    assert_eq!(answer["location"], "https://a.test/x?y=z");
+    let explanation = ask(&model, "http://a.test/x?y=z", &[]);
+    assert_eq!((&explanation["outcome"], &explanation["status"]), (&json!("redirect"), &json!(301)));
+    assert_eq!(explanation["location"], "https://a.test/x?y=z");
     assert_eq!(
-        answer["filters"],
+        explanation["filters"],
         json!([{"type": "RequestRedirect", "location": "https://a.test/x?y=z", "status": 301}])
     );
 }
@@ -243,14 +244,14 @@ fn an_offset_moves_ports() {
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
     let model = clear(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
-    let question = Question::new("GET", "http://a.test:8080/x", &[]).unwrap().behind_offset(8000);
-    let answer = explain(&model, &question);
-    assert_eq!(answer.location.as_deref(), Some("https://a.test:8443/x"));
-    assert_eq!(answer.listener.unwrap().port, 80);
-    let beyond = Question::new("GET", "http://a.test:65180/", &[]).unwrap().behind_offset(65_100);
-    let answer = explain(&model, &beyond); // 443 plus the offset is out of range
-    assert_eq!((answer.status, answer.reason), (Some(500), Some("rule_invalid")));
-    let below = Question::new("GET", "http://a.test/", &[]).unwrap().behind_offset(8000);
+    let query = RequestQuery::new("GET", "http://a.test:8080/x", &[]).unwrap().with_port_offset(8000);
+    let explanation = explain(&model, &query);
+    assert_eq!(explanation.location.as_deref(), Some("https://a.test:8443/x"));
+    assert_eq!(explanation.listener.unwrap().port, 80);
+    let beyond = RequestQuery::new("GET", "http://a.test:65180/", &[]).unwrap().with_port_offset(65_100);
+    let explanation = explain(&model, &beyond); // 443 plus the offset is out of range
+    assert_eq!((explanation.status, explanation.reason), (Some(500), Some("rule_invalid")));
+    let below = RequestQuery::new("GET", "http://a.test/", &[]).unwrap().with_port_offset(8000);
     assert_eq!(explain(&model, &below).reason, Some("no_listener"));
 }
 
@@ -265,15 +266,15 @@ fn endpoints_hinted_for_another_zone_are_marked_unused() {
     Arc::make_mut(&mut model.endpoints).insert(cluster("a").endpoints, endpoints);
     let used = |zone: Option<&str>| {
         let at = Locality { zone: zone.map(Into::into), node: None };
-        let question = Question::new("GET", "http://a/", &[]).unwrap().at(at);
-        serde_json::to_value(explain(&model, &question)).unwrap()["backends"][0]["endpoints"].clone()
+        let query = RequestQuery::new("GET", "http://a/", &[]).unwrap().at(at);
+        serde_json::to_value(explain(&model, &query)).unwrap()["backends"][0]["endpoints"].clone()
     };
-    let told = |address: &str, used: bool| json!({"address": address, "state": "ready", "used": used});
+    let description = |address: &str, used: bool| json!({"address": address, "state": "ready", "used": used});
     let (one, two) = ("10.0.0.1:8080", "10.0.0.2:8080");
-    assert_eq!(used(None), json!([told(one, true), told(two, true)]));
-    assert_eq!(used(Some("three")), json!([told(one, true), told(two, true)]));
+    assert_eq!(used(None), json!([description(one, true), description(two, true)]));
+    assert_eq!(used(Some("three")), json!([description(one, true), description(two, true)]));
     let farther = json!({"address": one, "state": "ready", "used": false, "nearer": "zone"});
-    assert_eq!(used(Some("two")), json!([farther, told(two, true)]));
+    assert_eq!(used(Some("two")), json!([farther, description(two, true)]));
 }
 
 /// Only a running proxy knows about ejection and slow start.
@@ -292,12 +293,12 @@ fn live_state_shows_ejected_endpoints() {
             {"address": "10.0.0.2:8080", "state": "ready", "used": true, "slowStart": true},
         ]},
     ]});
-    let mut answer = explain(&model, &Question::new("GET", "http://a/", &[]).unwrap());
-    heed(&serde_json::from_value(report).unwrap(), "TCP", answer.endpoints());
-    let text = text(&answer, Paint::PLAIN);
+    let mut explanation = explain(&model, &RequestQuery::new("GET", "http://a/", &[]).unwrap());
+    overlay(&serde_json::from_value(report).unwrap(), "TCP", explanation.endpoints());
+    let text = text(&explanation, Paint::PLAIN);
     for line in [
-        "10.0.0.1:8080 ready, shut out for 18s because it failed again and again",
-        "10.0.0.2:8080 ready, used more and more",
+        "10.0.0.1:8080 ready, ejected for 18s after consecutive failures",
+        "10.0.0.2:8080 ready, in slow start",
     ] {
         assert!(text.contains(line), "{text}");
     }
@@ -329,8 +330,8 @@ fn a_rule_that_fails_responds() {
         ],
     )]);
     let short = |path: &str| {
-        let answer = ask(&model, &format!("http://a{path}"), &[]);
-        json!([answer["outcome"], answer["status"], answer["reason"]])
+        let explanation = ask(&model, &format!("http://a{path}"), &[]);
+        json!([explanation["outcome"], explanation["status"], explanation["reason"]])
     };
     assert_eq!(short("/invalid"), json!(["respond", 500, "rule_invalid"]));
     assert_eq!(short("/empty"), json!(["forward", 503, "no_endpoint"]));
@@ -362,8 +363,8 @@ fn shop() -> Model {
 
 /// Outcome, status, reason code and nearest misses.
 fn refusal(model: &Model, url: &str, headers: &[&str]) -> Value {
-    let answer = ask(model, url, headers);
-    json!([answer["outcome"], answer["status"], answer["reason"], answer["nearest"]])
+    let explanation = ask(model, url, headers);
+    json!([explanation["outcome"], explanation["status"], explanation["reason"], explanation["nearest"]])
 }
 
 #[test]
@@ -375,7 +376,7 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
             "reject",
             404,
             "no_rule",
-            ["HTTPRoute default/r rule 0 has the path; header x-version: want \"2\", got \"1\""]
+            ["HTTPRoute default/r rule 0 matches the path; header x-version: want \"2\", got \"1\""]
         ])
     );
     assert_eq!(
@@ -384,7 +385,7 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
             "reject",
             404,
             "no_rule",
-            ["HTTPRoute default/r rule 1 wants the path /carts: a letter or two differ"]
+            ["HTTPRoute default/r rule 1 expects the path /carts: a letter or two differ"]
         ])
     );
     assert_eq!(
@@ -394,8 +395,8 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
             404,
             "no_rule",
             [
-                "listener Gateway/default/gw/other (HTTP port 8080) takes the host wwv.shop.test",
-                "HTTPRoute/default/r takes www.shop.test, not wwv.shop.test"
+                "listener Gateway/default/gw/other (HTTP port 8080) matches the host wwv.shop.test",
+                "HTTPRoute/default/r matches www.shop.test, not wwv.shop.test"
             ]
         ])
     );
@@ -420,7 +421,7 @@ fn each_rejection_has_its_status() {
             "reject",
             null,
             "tls_handshake",
-            ["listener Gateway/default/gw/other (HTTP port 8080) takes the host www.shop.test"]
+            ["listener Gateway/default/gw/other (HTTP port 8080) matches the host www.shop.test"]
         ])
     );
 }
@@ -442,20 +443,20 @@ fn a_server_name_chooses_listener_and_certificate() {
         listener("own", 443, "b.a.test", tls("other.test"), routes()),
         listener("bare", 443, "c.a.test", ListenerProtocol::Https(None), routes()),
     ]);
-    let answer = ask(&model, "https://x.a.test/", &[]);
-    assert_eq!(answer["outcome"], "forward");
-    assert_eq!(answer["tls"]["serverName"], "x.a.test");
-    assert_eq!(answer["tls"]["listener"]["name"], "wild");
-    assert_eq!(answer["tls"]["certificate"]["names"], json!(["*.a.test"]));
-    assert_eq!(answer["tls"]["certificate"]["namesServer"], true);
+    let explanation = ask(&model, "https://x.a.test/", &[]);
+    assert_eq!(explanation["outcome"], "forward");
+    assert_eq!(explanation["tls"]["serverName"], "x.a.test");
+    assert_eq!(explanation["tls"]["listener"]["name"], "wild");
+    assert_eq!(explanation["tls"]["certificate"]["names"], json!(["*.a.test"]));
+    assert_eq!(explanation["tls"]["certificate"]["namesServer"], true);
     let own = ask(&model, "https://b.a.test/", &[]);
     assert_eq!(own["listener"]["name"], "own");
     assert_eq!(own["tls"]["certificate"]["namesServer"], false);
     assert_eq!(own["rivalListeners"][0]["listener"]["name"], "wild");
     assert_eq!(own["rivalListeners"][0]["lost"], "*.a.test is less specific than b.a.test");
     let short = |url: &str, headers: &[&str]| {
-        let answer = ask(&model, url, headers);
-        json!([answer["outcome"], answer["status"], answer["reason"]])
+        let explanation = ask(&model, url, headers);
+        json!([explanation["outcome"], explanation["status"], explanation["reason"]])
     };
     assert_eq!(short("https://x.a.test/", &["Host: b.a.test"]), json!(["reject", 421, "misdirected"]));
     assert_eq!(short("https://x.a.test/", &["Host: y.a.test"]), json!(["forward", null, null]));
@@ -469,9 +470,9 @@ fn a_server_name_chooses_listener_and_certificate() {
 #[test]
 fn a_shadowed_rule_is_marked() {
     let rules = vec![rule(prefix("/"), to(&[("a", 1)])), rule(prefix("/"), to(&[("empty", 1)]))];
-    let answer = ask(&clear(vec![route("r", &[], rules)]), "http://a/", &[]);
+    let explanation = ask(&clear(vec![route("r", &[], rules)]), "http://a/", &[]);
     assert_eq!(
-        answer["candidates"][0]["shadowedBy"],
+        explanation["candidates"][0]["shadowedBy"],
         json!({"route": {"kind": "HTTPRoute", "namespace": "default", "name": "r"}, "rule": {"index": 0}})
     );
 }
@@ -481,11 +482,11 @@ fn a_shadowed_rule_is_marked() {
 fn a_candidate_shows_its_closest_match() {
     let mut two = rule(prefix("/far"), to(&[("a", 1)]));
     two.matches.push(Match { method: Some("POST".into()), ..prefix("/x") });
-    let answer = ask(&clear(vec![route("r", &[], vec![two])]), "http://a/x", &[]);
-    assert_eq!(answer["candidates"].as_array().unwrap().len(), 1);
-    assert_eq!(answer["candidates"][0]["match"]["index"], 1);
-    assert_eq!(answer["candidates"][0]["detail"], "method: want POST, got GET");
-    assert_eq!(answer["candidates"][0]["by"], "method");
+    let explanation = ask(&clear(vec![route("r", &[], vec![two])]), "http://a/x", &[]);
+    assert_eq!(explanation["candidates"].as_array().unwrap().len(), 1);
+    assert_eq!(explanation["candidates"][0]["match"]["index"], 1);
+    assert_eq!(explanation["candidates"][0]["detail"], "method: want POST, got GET");
+    assert_eq!(explanation["candidates"][0]["by"], "method");
 }
 
 #[test]
@@ -497,11 +498,11 @@ fn the_text_form_has_one_labelled_row_per_step() {
         ..HeaderModifier::default()
     })];
     let model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)])), forwarding])]);
-    let answer = explain(&model, &Question::new("GET", "http://a.test/v1/x?q", &[]).unwrap());
-    assert_eq!(answer.outcome, Outcome::Forward);
+    let explanation = explain(&model, &RequestQuery::new("GET", "http://a.test/v1/x?q", &[]).unwrap());
+    assert_eq!(explanation.outcome, Outcome::Forward);
     let expected = "\
 GET http://a.test/v1/x?q
-answer     forwarded to a backend
+result     forwarded to a backend
 listener   web of Gateway default/gw (HTTP, port 80, every host)
 route      HTTPRoute default/r, rule 1
 match      path prefix /v1
@@ -510,16 +511,16 @@ backends   66.7% Service default/a:80 as a.test/v1/x
              10.0.0.1:8080 ready
              10.0.0.2:8080 draining, not used while others are ready
            33.3% Service default/empty:80 as a.test/v1/x
-             503 (no_endpoint): it has no endpoint that takes requests
-not taken  = HTTPRoute default/r, rule 0: matches too, but its path is shorter
+             503 (no_endpoint): it has no available endpoint
+not chosen = HTTPRoute default/r, rule 0: matches too, but its path is shorter
 ";
-    assert_eq!(text(&answer, Paint::PLAIN), expected);
-    let refused = explain(&model, &Question::new("GET", "http://a.test:81/", &[]).unwrap());
+    assert_eq!(text(&explanation, Paint::PLAIN), expected);
+    let rejection = explain(&model, &RequestQuery::new("GET", "http://a.test:81/", &[]).unwrap());
     assert_eq!(
-        text(&refused, Paint::PLAIN),
+        text(&rejection, Paint::PLAIN),
         "GET http://a.test:81/\n\
-         answer     no answer (no_listener): no listener is bound to port 81\n\
-         nearest    listener Gateway/default/gw/web (HTTP port 80) takes the host a.test\n"
+         result     no response (no_listener): no listener is bound to port 81\n\
+         nearest    listener Gateway/default/gw/web (HTTP port 80) matches the host a.test\n"
     );
 }
 
@@ -549,10 +550,10 @@ fn rules_match_the_request_after_listener_filters() {
     };
     let guarded = filtered(ListenerFilters::Ask(vec![auth]));
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
-    let question = Question::new("GET", "http://h/p", &lines(&["x-tenant: lead"])).unwrap();
+    let query = RequestQuery::new("GET", "http://h/p", &lines(&["x-tenant: lead"])).unwrap();
     let asked = |granted: &[&str]| {
-        let question = question.clone().granted(&lines(granted)).unwrap();
-        serde_json::to_value(explain(&guarded, &question)).unwrap()
+        let query = query.clone().granted(&lines(granted)).unwrap();
+        serde_json::to_value(explain(&guarded, &query)).unwrap()
     };
     let first = json!([{
         "type": "ExternalAuth",
@@ -561,12 +562,15 @@ fn rules_match_the_request_after_listener_filters() {
         "path": "/check/p"
     }]);
     for (granted, rule) in [(&[][..], 1), (&["x-tenant: gold", "host: other"], 0)] {
-        let answer = asked(granted);
-        assert_eq!((&answer["listenerFilters"], &answer["rule"]["index"]), (&first, &json!(rule)));
-        assert_eq!(answer["backends"][0]["host"], "h");
+        let explanation = asked(granted);
+        assert_eq!((&explanation["listenerFilters"], &explanation["rule"]["index"]), (&first, &json!(rule)));
+        assert_eq!(explanation["backends"][0]["host"], "h");
     }
-    let page = text(&explain(&guarded, &question), Paint::PLAIN);
-    assert!(page.contains("first      if Service default/auth:80 answers /check/p with 200\n"), "{page}");
+    let page = text(&explain(&guarded, &query), Paint::PLAIN);
+    assert!(
+        page.contains("pre-route  external auth: Service default/auth:80 must return 200 for /check/p\n"),
+        "{page}"
+    );
     let listing = filtered(ListenerFilters::Ask(vec![listing]));
     assert_eq!(ask(&guarded, "http://h/p", &["x-tenant: gold"])["rule"]["index"], 0, "nobody says otherwise");
     assert_eq!(
@@ -575,10 +579,13 @@ fn rules_match_the_request_after_listener_filters() {
         "the service says nothing"
     );
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: "no auth".into() };
-    let answer = ask(&filtered(ListenerFilters::Fail(failure)), "http://h/p", &[]);
-    assert_eq!((&answer["outcome"], &answer["status"]), (&json!("reject"), &json!(500)));
-    assert_eq!((&answer["reason"], &answer["message"]), (&json!("filter_unresolved"), &json!("no auth")));
-    assert_eq!(answer["nearest"], json!([]));
+    let explanation = ask(&filtered(ListenerFilters::Fail(failure)), "http://h/p", &[]);
+    assert_eq!((&explanation["outcome"], &explanation["status"]), (&json!("reject"), &json!(500)));
+    assert_eq!(
+        (&explanation["reason"], &explanation["message"]),
+        (&json!("filter_unresolved"), &json!("no auth"))
+    );
+    assert_eq!(explanation["nearest"], json!([]));
 }
 
 /// Whatever order they are written in, authorization runs before the router's step, and `filterOrder` applies.
@@ -609,8 +616,8 @@ fn filters_are_listed_in_the_order_in_which_they_run() {
     ];
     let mut web = listener("web", 80, "", ListenerProtocol::Http, vec![route("r", &[], vec![guarded])]);
     let types = |web: &Arc<Listener>| -> Vec<Value> {
-        let answer = ask(&model(vec![Arc::clone(web)]), "http://a/", &[]);
-        answer["filters"].as_array().unwrap().iter().map(|filter| filter["type"].clone()).collect()
+        let explanation = ask(&model(vec![Arc::clone(web)]), "http://a/", &[]);
+        explanation["filters"].as_array().unwrap().iter().map(|filter| filter["type"].clone()).collect()
     };
     assert_eq!(types(&web), ["CORS", "ExternalAuth", "RequestHeaderModifier"]);
 

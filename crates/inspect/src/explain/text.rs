@@ -6,8 +6,8 @@ use portcullis_proxy::escape;
 
 use super::candidates::{Candidate, CandidateVerdict, MatchView};
 use super::explanation::{
-    Answer, BackendView, Change, CorsView, EndpointView, FilterView, HeadersView, ListenerView, Nearer,
-    Object, Outcome, RetryView, Rival, RuleView, Tls,
+    BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, ListenerView,
+    LosingListener, Nearer, Object, Outcome, RetryView, RuleView, Tls,
 };
 use crate::render::{Paint, Painted};
 
@@ -15,36 +15,38 @@ use crate::render::{Paint, Painted};
 const LABEL: usize = 10;
 
 /// Renders an explanation as lines of text.
-pub(super) fn text(answer: &Answer, paint: Paint) -> String {
+pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
-    page.title(&request(answer));
-    let said = outcome(answer);
-    let said = match answer.outcome {
-        Outcome::Redirect => paint.good(said),
-        Outcome::Forward if answer.status.is_none() => paint.good(said),
-        Outcome::Forward | Outcome::Respond => paint.warning(said),
-        Outcome::Reject => paint.error(said),
+    page.title(&request(explanation));
+    let summary = outcome(explanation);
+    let summary = match explanation.outcome {
+        Outcome::Redirect => paint.good(summary),
+        Outcome::Forward if explanation.status.is_none() => paint.good(summary),
+        Outcome::Forward | Outcome::Respond => paint.warning(summary),
+        Outcome::Reject => paint.error(summary),
     };
-    page.painted_row("answer", &said);
-    if let Some(handshake) = &answer.tls {
+    page.painted_row("result", &summary);
+    if let Some(handshake) = &explanation.tls {
         tls(handshake, &mut page);
     }
-    page.listener(answer.listener.as_ref(), answer.gateway.as_ref(), &answer.rival_listeners);
-    page.list("first", answer.listener_filters.iter().map(filter));
-    if !answer.listener_filters.is_empty() {
-        page.row("", "rules see what is left of the request then: --granted tells it");
+    page.listener(explanation.listener.as_ref(), explanation.gateway.as_ref(), &explanation.rival_listeners);
+    page.list("pre-route", explanation.listener_filters.iter().map(filter));
+    if !explanation.listener_filters.is_empty() {
+        page.row("", "rules match the request as these filters leave it; use --granted to set their headers");
     }
-    if let (Some(route), Some(rule), Some(matched)) = (&answer.route, &answer.rule, &answer.matched) {
+    if let (Some(route), Some(rule), Some(matched)) =
+        (&explanation.route, &explanation.rule, &explanation.matched)
+    {
         page.row("route", &format!("{}, {}", object(route), rule_text(rule)));
         page.row("match", &match_text(matched));
     }
-    page.list("filters", answer.filters.iter().map(filter));
-    page.list("timeouts", timeouts(answer));
-    page.list("retries", answer.retry.iter().map(retry));
-    page.list("backends", answer.backends.iter().flat_map(backend));
-    page.list("not taken", answer.candidates.iter().map(candidate));
-    page.list("not served", answer.not_served.iter().map(ToString::to_string));
-    page.list("nearest", answer.nearest.iter().cloned());
+    page.list("filters", explanation.filters.iter().map(filter));
+    page.list("timeouts", timeouts(explanation));
+    page.list("retries", explanation.retry.iter().map(retry));
+    page.list("backends", explanation.backends.iter().flat_map(backend));
+    page.list("not chosen", explanation.candidates.iter().map(candidate));
+    page.list("not served", explanation.not_served.iter().map(ToString::to_string));
+    page.list("nearest", explanation.nearest.iter().cloned());
     page.text
 }
 
@@ -75,7 +77,7 @@ impl Page {
         &mut self,
         listener: Option<&ListenerView>,
         gateway: Option<&Object>,
-        rivals: &[Rival],
+        rivals: &[LosingListener],
     ) {
         if let Some(listener) = listener {
             self.row("listener", &listener_text(listener));
@@ -95,8 +97,8 @@ impl Page {
     }
 }
 
-fn request(answer: &Answer) -> String {
-    let asked = &answer.request;
+fn request(explanation: &Explanation) -> String {
+    let asked = &explanation.request;
     let port = match (asked.scheme, asked.port) {
         ("http", 80) | ("https", 443) => String::new(),
         (_, port) => format!(":{port}"),
@@ -105,21 +107,21 @@ fn request(answer: &Answer) -> String {
     format!("{} {}://{}{port}{}{query}", asked.method, asked.scheme, asked.host, asked.path)
 }
 
-fn outcome(answer: &Answer) -> String {
-    let status = answer.status.map(|status| status.to_string());
-    let reason = answer.reason.unwrap_or_default();
-    let message = answer.message.as_deref().unwrap_or_default();
-    match (answer.outcome, status) {
+fn outcome(explanation: &Explanation) -> String {
+    let status = explanation.status.map(|status| status.to_string());
+    let reason = explanation.reason.unwrap_or_default();
+    let message = explanation.message.as_deref().unwrap_or_default();
+    match (explanation.outcome, status) {
         (Outcome::Forward, None) => "forwarded to a backend".to_owned(),
         (Outcome::Redirect, status) => {
-            let location = answer.location.as_deref().unwrap_or_default();
+            let location = explanation.location.as_deref().unwrap_or_default();
             format!("{} to {location}", status.unwrap_or_default())
         }
-        (_, Some(status)) => match answer.grpc_status {
+        (_, Some(status)) => match explanation.grpc_status {
             Some(grpc) => format!("{status} with grpc-status {grpc} ({reason}): {message}"),
             None => format!("{status} ({reason}): {message}"),
         },
-        (Outcome::Respond | Outcome::Reject, None) => format!("no answer ({reason}): {message}"),
+        (Outcome::Respond | Outcome::Reject, None) => format!("no response ({reason}): {message}"),
     }
 }
 
@@ -163,7 +165,7 @@ fn match_text(matched: &MatchView) -> String {
 fn filter(filter: &FilterView) -> String {
     match filter {
         FilterView::RequestHeaderModifier(headers) => format!("request headers: {}", headers_text(headers)),
-        FilterView::ResponseHeaderModifier(headers) => format!("answer's headers: {}", headers_text(headers)),
+        FilterView::ResponseHeaderModifier(headers) => format!("response headers: {}", headers_text(headers)),
         FilterView::RequestRedirect { location, status } => format!("redirect {status} to {location}"),
         FilterView::UrlRewrite { host, path } => {
             let change = |what: &str, change: &Option<Change>| {
@@ -174,13 +176,13 @@ fn filter(filter: &FilterView) -> String {
         }
         FilterView::RequestMirror { object: mirror, port, share } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-            format!("a copy of {}% to {}{port}", (share * 10.0).round() / 10.0, object(mirror))
+            format!("mirror {}% to {}{port}", (share * 10.0).round() / 10.0, object(mirror))
         }
         FilterView::ExternalAuth { object: service, port, path } => {
             let port = port.map(|port| format!(":{port}")).unwrap_or_default();
             match path {
-                Some(path) => format!("if {}{port} answers {path} with 200", object(service)),
-                None => format!("if {}{port} agrees by gRPC", object(service)),
+                Some(path) => format!("external auth: {}{port} must return 200 for {path}", object(service)),
+                None => format!("external auth: {}{port} must allow it over gRPC", object(service)),
             }
         }
         FilterView::Cors(cors) => cors_text(cors),
@@ -194,8 +196,8 @@ fn cors_text(cors: &CorsView) -> String {
     let origins = cors.allow_origins.join(", ");
     let credentials = if cors.allow_credentials { " with credentials" } else { "" };
     let verdict = match cors.origin_allowed {
-        Some(true) => "; the request's origin may",
-        Some(false) => "; the request's origin may not",
+        Some(true) => "; the request's origin is allowed",
+        Some(false) => "; the request's origin is not allowed",
         None => "",
     };
     format!("CORS for {origins}{credentials}{verdict}")
@@ -208,12 +210,12 @@ fn headers_text(headers: &HeadersView) -> String {
     set.chain(add).chain(remove).collect::<Vec<_>>().join(", ")
 }
 
-fn timeouts(answer: &Answer) -> impl Iterator<Item = String> {
-    let timeouts = answer.timeouts.as_ref();
+fn timeouts(explanation: &Explanation) -> impl Iterator<Item = String> {
+    let timeouts = explanation.timeouts.as_ref();
     let request =
-        timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in all"));
+        timeouts.and_then(|timeouts| timeouts.request.as_ref()).map(|time| format!("{time} in total"));
     let attempt = timeouts.and_then(|timeouts| timeouts.backend_request.as_ref());
-    request.into_iter().chain(attempt.map(|time| format!("{time} an attempt")))
+    request.into_iter().chain(attempt.map(|time| format!("{time} per attempt")))
 }
 
 fn retry(retry: &RetryView) -> String {
@@ -222,7 +224,10 @@ fn retry(retry: &RetryView) -> String {
     match retry.attempts {
         0 => "none".to_owned(),
         attempts => {
-            format!("{attempts} after no connection, a refusal{on}; the first after {}", retry.backoff)
+            format!(
+                "up to {attempts}, on connection failure, refused stream{on}; base backoff {}",
+                retry.backoff
+            )
         }
     }
 }
@@ -245,13 +250,13 @@ fn backend(backend: &BackendView) -> Vec<String> {
 /// Why an endpoint gets no requests, or fewer than others.
 pub(super) fn use_of(endpoint: &EndpointView) -> String {
     let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
-        (Some(seconds), _) => return format!(", shut out for {seconds}s because it failed again and again"),
-        _ if endpoint.used && endpoint.slow_start => ", used more and more",
+        (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
+        _ if endpoint.used && endpoint.slow_start => ", in slow start",
         _ if endpoint.used => "",
-        (None, Some(Nearer::Node)) => ", not used while others are ready that are meant for the proxy's node",
-        (None, Some(Nearer::Zone)) => ", not used while others are ready that are meant for the proxy's zone",
+        (None, Some(Nearer::Node)) => ", not used while endpoints hinted for the proxy's node are ready",
+        (None, Some(Nearer::Zone)) => ", not used while endpoints hinted for the proxy's zone are ready",
         (None, None) if endpoint.state == "ready" => {
-            ", not used while others are ready that are nearer to the proxy"
+            ", not used while endpoints closer to the proxy are ready"
         }
         (None, None) => ", not used while others are ready",
     };
@@ -264,7 +269,7 @@ fn candidate(candidate: &Candidate) -> String {
         CandidateVerdict::Unmatched => "-",
     };
     let shadow = candidate.shadowed_by.as_ref().map(|shadow| {
-        format!(" (no request reaches it: {} {} covers it)", object(&shadow.route), rule_text(&shadow.rule))
+        format!(" (unreachable: shadowed by {} {})", object(&shadow.route), rule_text(&shadow.rule))
     });
     let (route, rule) = (object(&candidate.route), rule_text(&candidate.rule));
     format!("{mark} {route}, {rule}: {}{}", candidate.detail, shadow.unwrap_or_default())

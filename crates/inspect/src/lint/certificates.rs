@@ -48,7 +48,7 @@ fn of_names(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic
     let fits = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
     (!fits).then(|| {
         let message =
-            format!("{} has no name that fits {} of {}", certificate.origin(), name.as_str(), listener.id);
+            format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
         about(certificate, Diagnostic::new(&CERTIFICATE_OTHER_HOST, chain(), message))
     })
 }

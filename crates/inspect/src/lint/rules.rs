@@ -16,24 +16,24 @@ macro_rules! rules {
 }
 
 rules! {
-    SHADOWED = "PC0701" Warning: "a match that no request reaches",
+    SHADOWED = "PC0701" Warning: "a match is shadowed, so no request reaches it",
         "remove it, or make it more specific than the one that the message names";
     CERTIFICATE_EXPIRED = "PC0710" Warning: "a certificate that has expired",
-        "renew it: it is still served, and clients will refuse it";
+        "renew it: it is still served, and clients will reject it";
     CERTIFICATE_ENDS_SOON = "PC0711" Warning: "a certificate that expires soon",
         "renew it";
     CERTIFICATE_OTHER_HOST = "PC0712" Warning: "a certificate without the listener's hostname",
-        "clients will refuse it: name the hostname among its subject alternative names";
-    UNUSED_BACKEND = "PC0720" Info: "a backend that nothing leads to",
-        "nothing needs to change";
+        "clients will reject it: add the hostname to its subject alternative names";
+    UNUSED_BACKEND = "PC0720" Info: "a backend that nothing refers to",
+        "no action is needed";
     UNUSED_CERTIFICATE = "PC0721" Info: "a certificate that no listener uses",
-        "nothing needs to change";
+        "no action is needed";
     UNUSED_LISTENER = "PC0722" Info: "a listener that no route is attached to",
-        "it answers 404 to everything until a route is";
+        "it responds with 404 until a route is attached";
     NO_ENDPOINTS = "PC0723" Info: "a backend without endpoints in these files",
-        "in a cluster they come by themselves; from files add an EndpointSlice, or try run --echo";
-    EXTERNAL_OBJECT = "PC0724" Info: "an object that is referred to is not in these files (check --for cluster)",
-        "nothing needs to change if something else creates it, such as a Helm chart, cert-manager or another repository";
-    OBJECT_PROBABLY_MISSING = "PC0725" Warning: "an object that is referred to is not in these files, probably by mistake (check --for cluster)",
+        "in a cluster, Kubernetes creates them; with files, add an EndpointSlice or try run --echo";
+    EXTERNAL_OBJECT = "PC0724" Info: "a referenced object is not in these files (check --for cluster)",
+        "no action is needed if something else creates it, such as a Helm chart, cert-manager or another repository";
+    OBJECT_PROBABLY_MISSING = "PC0725" Warning: "a referenced object is not in these files, probably by mistake (check --for cluster)",
         "add the object or correct the reference, unless something else creates it";
 }

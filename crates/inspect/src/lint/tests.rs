@@ -35,7 +35,7 @@ const NOW: i64 = 1_898_553_600;
 /// The code, object and path of each lint diagnostic for a manifest.
 fn found(text: &str) -> Vec<(&'static str, String, String)> {
     let (offline, _) = Offline::of(text);
-    assert_eq!(offline.refusals, []);
+    assert_eq!(offline.admission, []);
     let found = lint(&offline.store, offline.resolver.resolved(), NOW);
     found.iter().map(|d| (d.rule.code, d.object.as_ref().unwrap().to_string(), d.path.to_string())).collect()
 }

@@ -30,7 +30,7 @@ fn is_referred_to(store: &Store, key: &ObjectKey, by: &[Kind]) -> bool {
 fn of_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     let unused = !is_referred_to(store, key, &ROUTES) && !is_referred_to(store, key, &[Kind::EnvoyProxy]);
     unused.then(|| {
-        let message = format!("no route leads to {key}");
+        let message = format!("no route refers to {key}");
         Diagnostic::new(&UNUSED_BACKEND, FieldPath::ROOT, message).about(key.clone())
     })
 }
@@ -84,7 +84,7 @@ fn of_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
         let found = Diagnostic::new(&NO_ENDPOINTS, FieldPath::ROOT, message).about(key.clone());
         match store.count(&Bucket::endpoints_of(key)) {
             0 => found,
-            _ => found.with_hint("an EndpointSlice of it needs a ready address, and a port with the name of the Service's port"),
+            _ => found.with_hint("its EndpointSlice needs a ready address, and a port with the same name as the Service's port"),
         }
     });
     findings.collect()

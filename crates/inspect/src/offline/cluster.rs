@@ -6,26 +6,26 @@ use std::time::Duration;
 use portcullis_api::Kind;
 use portcullis_cluster::addresses::shown;
 use portcullis_cluster::{Batch, ConnectOptions, Feed, Observation, ProblemSubject, ReadProblem};
-use portcullis_controller::{Failure, bootstrap, connect, runtime};
+use portcullis_controller::{FatalError, bootstrap, connect, runtime};
 use portcullis_files::Sources;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Resolver, Source};
 use portcullis_store::{Change, Report, Store};
 use tokio::time::timeout;
 
-use super::{Offline, names_envoy};
+use super::{Offline, selects_envoy};
 
 /// How long the initial sync may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads a cluster once.
-pub(super) fn read(access: &ConnectOptions) -> Result<Offline, Failure> {
-    let batch = runtime()?.block_on(whole(access))?;
+pub(super) fn read(access: &ConnectOptions) -> Result<Offline, FatalError> {
+    let batch = runtime()?.block_on(initial_sync(access))?;
     let mut store = Store::new();
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allotted));
     let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
-    Ok(Offline { store, sources: Sources::default(), refusals: Vec::new(), resolver })
+    Ok(Offline { store, sources: Sources::default(), admission: Vec::new(), resolver })
 }
 
 /// The engine that serves a cluster, as far as its objects show. Gateways of fleets are also looked up by their
@@ -33,15 +33,19 @@ pub(super) fn read(access: &ConnectOptions) -> Result<Offline, Failure> {
 fn engine(store: &Store) -> Engine {
     // The controller's --allow-backend is not known here.
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-    if !names_envoy(store) {
+    if !selects_envoy(store) {
         return Engine::native_in_cluster(scope);
     }
     let source = Source::Cluster(vec![NATIVE_CONTROLLER.into(), ENVOY_CONTROLLER.into()]);
-    Engine { source, placement: Placement::Machine, ..bootstrap::judging(Engine::envoy_fleets(scope)) }
+    Engine {
+        source,
+        placement: Placement::Machine,
+        ..bootstrap::with_validation(Engine::envoy_fleets(scope))
+    }
 }
 
 /// Waits for the initial sync. On a timeout, the error lists the read problems.
-async fn whole(access: &ConnectOptions) -> Result<Batch, Failure> {
+async fn initial_sync(access: &ConnectOptions) -> Result<Batch, FatalError> {
     let mut feed = Feed::start(connect(access).await?);
     let mut problems: BTreeMap<ProblemSubject, String> = BTreeMap::new();
     let synced = async {
@@ -58,14 +62,15 @@ async fn whole(access: &ConnectOptions) -> Result<Batch, Failure> {
             }
         }
     };
-    if let Ok(batch) = timeout(PATIENCE, synced).await {
+    if let Ok(batch) = timeout(SYNC_TIMEOUT, synced).await {
         return Ok(batch);
     }
     let causes: Vec<String> =
         problems.iter().map(|(subject, message)| format!("{subject}: {message}")).collect();
-    let causes = if causes.is_empty() { "the API server is silent".to_owned() } else { causes.join("; ") };
-    Err(Failure::new(format!("the cluster cannot be read: {causes}"))
-        .hint("`kubectl get gateways -A` with the same kubeconfig and context tells whether you may"))
+    let causes =
+        if causes.is_empty() { "the API server did not respond".to_owned() } else { causes.join("; ") };
+    Err(FatalError::new(format!("cannot read the cluster: {causes}"))
+        .hint("check your access with `kubectl get gateways -A`, using the same kubeconfig and context"))
 }
 
 /// The addresses in a Gateway's status, which the controller allocated.

@@ -15,13 +15,13 @@ use std::path::PathBuf;
 
 use portcullis_api::listener::FromNamespaces;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
-use portcullis_controller::{Failure, bootstrap};
+use portcullis_controller::{FatalError, bootstrap};
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{Engine, Resolver, Source};
 use portcullis_store::{Change, Store};
 
 use super::parents::named_listeners;
-use super::{Offline, names_envoy};
+use super::{Offline, selects_envoy};
 use crate::lint::EXTERNAL_OBJECT;
 use external::External;
 
@@ -44,26 +44,26 @@ pub(crate) struct ForCluster {
 
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, Failure> {
+    pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, FatalError> {
         let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
         let external = External::find(&store);
         let absent = external.findings(&store, &loaded.diagnostics);
-        let engine = engine(envoy || names_envoy(&store));
-        let placeholders = external
-            .placeholders()
-            .map_err(|error| Failure::new(format!("cannot generate a placeholder certificate: {error}")))?;
+        let engine = engine(envoy || selects_envoy(&store));
+        let placeholders = external.placeholders().map_err(|error| {
+            FatalError::new(format!("cannot generate a placeholder certificate: {error}"))
+        })?;
         store.apply(placeholders.into_iter().map(Change::Put));
         store.apply(addresses::reports(&store));
         let resolver = Resolver::new(engine, &store);
-        let offline = Offline { store, sources: loaded.sources, refusals: loaded.diagnostics, resolver };
+        let offline = Offline { store, sources: loaded.sources, admission: loaded.diagnostics, resolver };
         Ok(Self { offline, external, absent })
     }
 
     /// Keeps the diagnostics that apply in a cluster, and adds those about missing objects.
     pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
-        let kept = found.into_iter().filter(|finding| !self.is_void(finding));
+        let kept = found.into_iter().filter(|finding| !self.is_irrelevant(finding));
         let mut kept: Vec<Diagnostic> =
             kept.map(|finding| noise::reworded(self.unless_labels_unknown(finding))).collect();
         let undecided: BTreeSet<ObjectKey> = kept
@@ -77,7 +77,7 @@ impl ForCluster {
     }
 
     /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.
-    fn is_void(&self, finding: &Diagnostic) -> bool {
+    fn is_irrelevant(&self, finding: &Diagnostic) -> bool {
         let code = finding.rule.code;
         let is_of_files = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
@@ -139,7 +139,10 @@ impl ForCluster {
 /// Fleet mode for classes of any controller, so that manifests written for another one can be checked unchanged.
 fn engine(envoy: bool) -> Engine {
     let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
-    let fleets =
-        if envoy { bootstrap::judging(Engine::envoy_fleets(scope)) } else { Engine::native_fleets(scope) };
+    let fleets = if envoy {
+        bootstrap::with_validation(Engine::envoy_fleets(scope))
+    } else {
+        Engine::native_fleets(scope)
+    };
     Engine { source: Source::Files, ..fleets }.assuming_bound()
 }

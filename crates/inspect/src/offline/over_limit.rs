@@ -1,14 +1,14 @@
 //! The diagnostic for rules that exceed Envoy's route table limit.
 
 use portcullis_api::{Diagnostic, FieldPath, Rule, Severity};
-use portcullis_controller::object;
+use portcullis_controller::object_key;
 use portcullis_model::Model;
 use portcullis_xds::rules_over_limit;
 
 pub(crate) static OVER_LIMIT: Rule = Rule {
     code: "PC0801",
     severity: Severity::Error,
-    summary: "a match would make Envoy's route table too large, and is answered with 500",
+    summary: "a match would make Envoy's route table too large, so it responds with 500",
     hint: "remove \\b, \\B, and ^ or $ in the middle, from the regular expression, or give the route an exact hostname",
 };
 
@@ -16,6 +16,6 @@ pub(crate) static OVER_LIMIT: Rule = Rule {
 pub(crate) fn diagnostics(model: &Model) -> impl Iterator<Item = Diagnostic> {
     rules_over_limit(model).into_iter().filter_map(|rule| {
         let path = FieldPath::of("spec").field("rules").index(rule.index);
-        Some(Diagnostic::new(&OVER_LIMIT, path, rule.to_string()).about(object(&rule.route)?))
+        Some(Diagnostic::new(&OVER_LIMIT, path, rule.to_string()).about(object_key(&rule.route)?))
     })
 }

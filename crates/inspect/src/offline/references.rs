@@ -38,10 +38,10 @@ struct Reference {
 }
 
 impl<'a> References<'a> {
-    /// `refusals` are the admission diagnostics.
-    pub(crate) fn new(store: &'a Store, refusals: &'a [Diagnostic]) -> Self {
+    /// `admission` are the admission diagnostics.
+    pub(crate) fn new(store: &'a Store, admission: &'a [Diagnostic]) -> Self {
         let mut refused = BTreeMap::new();
-        for refusal in refusals.iter().filter(|refusal| refusal.is_error()) {
+        for refusal in admission.iter().filter(|refusal| refusal.is_error()) {
             if let (Some(object), Some(position)) = (&refusal.object, &refusal.position)
                 && store.get(object).is_none()
             {
@@ -57,8 +57,8 @@ impl<'a> References<'a> {
         let Reference { target, section, port } = &reference;
         if let Some(position) = self.refused.get(target) {
             let place = format!("{}:{}", position.file.display(), position.line);
-            let message = format!("{target} was refused, see {place}");
-            return Diagnostic { message, ..finding }.with_hint("correct what is wrong there");
+            let message = format!("{target} was rejected, see {place}");
+            return Diagnostic { message, ..finding }.with_hint("fix the error there");
         }
         let hint = match self.store.get(target) {
             None => self.near(target),

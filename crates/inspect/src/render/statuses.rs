@@ -2,17 +2,17 @@
 
 use std::fmt::Write;
 
-use portcullis_controller::conditions::{Item, is_good};
+use portcullis_controller::conditions::{ObjectStatus, is_healthy};
 use portcullis_proxy::escape;
 use serde_json::{Value, json};
 
 use super::Paint;
 
 /// Renders statuses as a JSON list of objects.
-pub fn statuses_json(items: &[Item]) -> Value {
+pub fn statuses_json(items: &[ObjectStatus]) -> Value {
     let items: Vec<Value> = items
         .iter()
-        .map(|Item { object, status }| {
+        .map(|ObjectStatus { object, status }| {
             let metadata = match object.namespace.is_empty() {
                 true => json!({"name": object.name}),
                 false => json!({"namespace": object.namespace, "name": object.name}),
@@ -29,9 +29,9 @@ pub fn statuses_json(items: &[Item]) -> Value {
 }
 
 /// Renders statuses as text: a block per object and a line per condition, with the message if it is unhealthy.
-pub fn statuses_text(items: &[Item], paint: Paint) -> String {
+pub fn statuses_text(items: &[ObjectStatus], paint: Paint) -> String {
     let mut text = String::new();
-    for Item { object, status } in items {
+    for ObjectStatus { object, status } in items {
         let _ = writeln!(text, "{}", paint.strong(object));
         if let Some(addresses) = addresses(status) {
             let _ = writeln!(text, "  {} {}", paint.faint("addresses"), escape::line(&addresses));
@@ -63,7 +63,7 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
     for condition in list(holder, "conditions") {
         let (kind, status) = (string(condition, "type"), string(condition, "status"));
         let (reason, message) = (string(condition, "reason"), string(condition, "message"));
-        let good = is_good(kind, status);
+        let good = is_healthy(kind, status);
         let painted = if good { paint.good(status) } else { paint.error(status) };
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
         if !good && !message.is_empty() {
@@ -114,7 +114,7 @@ mod tests {
         json!({"type": kind, "status": status, "reason": reason, "message": "because"})
     }
 
-    fn items() -> Vec<Item> {
+    fn items() -> Vec<ObjectStatus> {
         let gateway = json!({
             "addresses": [{"type": "IPAddress", "value": "192.0.2.1"}],
             "conditions": [condition("Accepted", "True", "Accepted")],
@@ -128,9 +128,9 @@ mod tests {
             "conditions": [condition("Accepted", "False", "NotAllowedByListeners")],
         }]});
         vec![
-            Item { object: ObjectKey::new(Kind::GatewayClass, "", "c"), status: json!({}) },
-            Item { object: ObjectKey::new(Kind::Gateway, "edge", "web"), status: gateway },
-            Item { object: ObjectKey::new(Kind::Gateway, "edge", "r"), status: route },
+            ObjectStatus { object: ObjectKey::new(Kind::GatewayClass, "", "c"), status: json!({}) },
+            ObjectStatus { object: ObjectKey::new(Kind::Gateway, "edge", "web"), status: gateway },
+            ObjectStatus { object: ObjectKey::new(Kind::Gateway, "edge", "r"), status: route },
         ]
     }
 

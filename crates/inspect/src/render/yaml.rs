@@ -1,19 +1,19 @@
 //! YAML output.
 
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_proxy::escape;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use serde_saphyr::DoubleQuoted;
 
 /// Serializes a value as YAML that YAML 1.1 parsers read the same way. Fails only if the serializer does.
-pub fn yaml(value: &Value) -> Result<String, Failure> {
+pub fn yaml(value: &Value) -> Result<String, FatalError> {
     if has_control_in_key(value) {
         // The serializer cannot be made to quote a key, and JSON is valid YAML.
         return Ok(escape::json(&format!("{value:#}\n")).into_owned());
     }
     let text = serde_saphyr::to_string(&Yaml(value));
-    let text = text.map_err(|error| Failure::new(format!("cannot write YAML: {error}")))?;
+    let text = text.map_err(|error| FatalError::new(format!("cannot write YAML: {error}")))?;
     Ok(escape::json(&text).into_owned())
 }
 

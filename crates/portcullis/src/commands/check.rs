@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_api::Diagnostic;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
@@ -13,14 +13,14 @@ use crate::output;
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
 #[derive(Args, Debug)]
-#[command(after_help = "Exit code 0: nothing wrong, or warnings. 1: errors. 2: wrong usage.
+#[command(after_help = "Exit code: 0 no errors (warnings are allowed), 1 errors, 2 usage error.
 
 Examples:
   portcullis check /etc/portcullis
   kubectl kustomize overlays/prod | portcullis check --for cluster -
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
-    /// Files and folders (*.yaml, *.yml, *.json, recursively); - is standard input
+    /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
     #[arg(value_name = "PATH", required = true)]
     paths: Vec<PathBuf>,
     /// Output format
@@ -54,7 +54,7 @@ enum Format {
 }
 
 impl Check {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let report = match self.target {
             Target::Files => Report::for_files(&self.paths, self.envoy),
             Target::Cluster => Report::for_cluster(&self.paths, self.envoy)?,
@@ -64,10 +64,6 @@ impl Check {
             Format::Json => output::print_json(&diagnostics_json(&report.diagnostics))?,
             Format::Sarif => output::print_json(&sarif(&report.diagnostics))?,
         }
-        Ok(if report.diagnostics.iter().any(Diagnostic::is_error) {
-            Outcome::Refused
-        } else {
-            Outcome::Clean
-        })
+        Ok(if report.diagnostics.iter().any(Diagnostic::is_error) { Outcome::Errors } else { Outcome::Clean })
     }
 }

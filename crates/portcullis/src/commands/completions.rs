@@ -2,7 +2,7 @@
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 
 use crate::cli::Cli;
 use crate::exit::Outcome;
@@ -20,7 +20,7 @@ pub(crate) struct Completions {
 }
 
 impl Completions {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Cli::command(), "portcullis", &mut script);
         output::print_verbatim(&String::from_utf8_lossy(&script))?;

@@ -6,14 +6,14 @@ use clap::Args;
 use ipnet::IpNet;
 use portcullis_cluster::Candidate;
 use portcullis_controller::{
-    AddressConfig, ClusterController, Failure, NamespacedName, Translation, runtime,
+    AddressConfig, ClusterController, FatalError, FleetEngine, NamespacedName, runtime,
 };
 use portcullis_proxy::ProxyOptions;
 
 use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::{
-    AccessOptions, DataPlaneOptions, FleetEngine, FleetOptions, Placing, UpstreamOptions, values,
+    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, UpstreamOptions, values,
 };
 
 /// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and
@@ -26,7 +26,7 @@ use crate::options::{
   portcullis controller --data-plane fleet
   portcullis controller --data-plane fleet --engine native
 
-In a pod the ServiceAccount is used; deploy/ has manifests with the permissions that it needs.")]
+In a pod, the controller uses its ServiceAccount; deploy/ has manifests with the RBAC rules it needs.")]
 pub(crate) struct Controller {
     #[command(flatten)]
     access: AccessOptions,
@@ -46,8 +46,8 @@ pub(crate) struct Controller {
     #[arg(long, value_name = "NAMESPACE/NAME")]
     lease: Option<NamespacedName>,
     /// Where traffic is served
-    #[arg(long = "data-plane", value_name = "WHAT", value_enum, default_value = "embedded")]
-    placing: Placing,
+    #[arg(long = "data-plane", value_name = "MODE", value_enum, default_value = "embedded")]
+    mode: DataPlaneMode,
     #[command(flatten)]
     fleets: FleetOptions,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(crate) struct Controller {
 }
 
 impl Controller {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
         let addresses = AddressConfig {
             pool: self.address_pool.clone(),
@@ -66,13 +66,13 @@ impl Controller {
         };
         let controller =
             ClusterController { access: self.access.access(), candidate: self.candidate(), addresses };
-        match self.placing {
-            Placing::Embedded => {
+        match self.mode {
+            DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);
                 runtime()?.block_on(controller.run_embedded(self.embedded()?, drain))?;
             }
-            Placing::Fleet => {
-                let config = self.fleets.config(self.fleets()?, self.upstreams.scope(), self.told_on());
+            DataPlaneMode::Fleet => {
+                let config = self.fleets.config(self.fleets()?, self.upstreams.scope(), self.proxy_args());
                 runtime()?.block_on(controller.run_fleets(&config, self.proxy()?))?;
             }
         }
@@ -82,54 +82,55 @@ impl Controller {
     /// The options of the embedded proxy.
     ///
     /// If a fleet option was given, so that it is not silently ignored.
-    fn embedded(&self) -> Result<ProxyOptions, Failure> {
-        match self.fleets.given() {
+    fn embedded(&self) -> Result<ProxyOptions, FatalError> {
+        match self.fleets.first_given() {
             None => self.proxy(),
             Some(option) => {
-                let failure = Failure::usage(format!("{option} is about fleets"));
-                Err(failure.hint(format!("add --data-plane fleet, or leave out {option}")))
+                let failure = FatalError::usage(format!("{option} applies only to fleets"));
+                Err(failure.hint(format!("add --data-plane fleet, or remove {option}")))
             }
         }
     }
 
     /// The proxy options.
-    fn proxy(&self) -> Result<ProxyOptions, Failure> {
+    fn proxy(&self) -> Result<ProxyOptions, FatalError> {
         Ok(ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? })
     }
 
     /// The engine that fleets run.
     ///
     /// If an option was given that does not apply to fleets, so that it is not silently ignored.
-    fn fleets(&self) -> Result<Translation, Failure> {
+    fn fleets(&self) -> Result<FleetEngine, FatalError> {
         let engine = self.fleets.engine();
-        let of_process = self.data_plane.of_process().filter(|_| engine == FleetEngine::Native);
-        let senseless = [
+        let first_per_process_option =
+            self.data_plane.first_per_process_option().filter(|_| engine == EngineName::Native);
+        let unsupported = [
             ("--address-pool", !self.address_pool.is_empty()),
             ("--publish-service", self.publish_service.is_some()),
             ("--workers", self.data_plane.has_workers()),
-            (of_process.unwrap_or_default(), of_process.is_some()),
+            (first_per_process_option.unwrap_or_default(), first_per_process_option.is_some()),
         ];
-        if let Some((option, _)) = senseless.into_iter().find(|(_, given)| *given) {
-            let failure = Failure::usage(format!("{option} makes no sense with --data-plane fleet"));
-            return Err(failure
-                .hint("the Services of a fleet say where it is reached, and its EnvoyProxy how it runs"));
+        if let Some((option, _)) = unsupported.into_iter().find(|(_, given)| *given) {
+            let failure = FatalError::usage(format!("{option} cannot be used with --data-plane fleet"));
+            return Err(failure.hint(
+                "a fleet's addresses come from its Service, and its process settings from its EnvoyProxy",
+            ));
         }
         match engine {
-            FleetEngine::Envoy => self.data_plane.envoy(0).map(Translation::Envoy),
-            FleetEngine::Native if self.fleets.has_envoy_image() => {
-                let failure =
-                    Failure::usage("--envoy-image is about Envoys, of which --engine native has none");
-                Err(failure.hint("--image is the image of our own proxies"))
+            EngineName::Envoy => self.data_plane.envoy(0).map(FleetEngine::Envoy),
+            EngineName::Native if self.fleets.has_envoy_image() => {
+                let failure = FatalError::usage("--envoy-image cannot be used with --engine native");
+                Err(failure.hint("use --image to set the image of native proxies"))
             }
-            FleetEngine::Native => {
+            EngineName::Native => {
                 self.data_plane.proxy(0)?; // reject options now that the pods would fail on
-                Ok(Translation::Native)
+                Ok(FleetEngine::Native)
             }
         }
     }
 
     /// The arguments that are passed on to native proxies.
-    fn told_on(&self) -> Vec<String> {
+    fn proxy_args(&self) -> Vec<String> {
         [self.upstreams.arguments(), self.data_plane.arguments()].concat()
     }
 
@@ -192,8 +193,8 @@ mod tests {
         }
         let native =
             parse("--data-plane fleet --engine native --trusted-proxies ::/0 --allow-backend ::1").unwrap();
-        assert!(matches!(native.fleets(), Ok(Translation::Native)));
-        assert_eq!(native.told_on(), ["--allow-backend=::1/128", "--trusted-proxies=::/0"]);
+        assert!(matches!(native.fleets(), Ok(FleetEngine::Native)));
+        assert_eq!(native.proxy_args(), ["--allow-backend=::1/128", "--trusted-proxies=::/0"]);
         assert!(parse("--engine native").unwrap().embedded().is_err());
         assert!(parse("--data-plane fleet --xds-certificates /x --xds-secret a/b").is_err());
     }

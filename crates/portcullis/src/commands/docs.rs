@@ -7,7 +7,7 @@ mod limits;
 use std::path::PathBuf;
 
 use clap::Args;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 
 use crate::exit::Outcome;
 
@@ -31,11 +31,11 @@ fn pages() -> [Page; 3] {
 }
 
 impl Docs {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         for (name, text) in pages() {
             let path = self.folder.join(name);
             std::fs::write(&path, text)
-                .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))?;
+                .map_err(|error| FatalError::new(format!("cannot write {}: {error}", path.display())))?;
         }
         Ok(Outcome::Clean)
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use portcullis_controller::{Failure, runtime};
+use portcullis_controller::{FatalError, runtime};
 use portcullis_fleet::host::{Admin, Patience};
 
 use crate::exit::Outcome;
@@ -31,7 +31,7 @@ pub(crate) struct Drain {
 }
 
 impl Drain {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
         runtime()?.block_on(async {
             tokio::time::sleep(self.delay).await;

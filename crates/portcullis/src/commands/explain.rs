@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use portcullis_controller::Failure;
-use portcullis_inspect::explain::{ConnectionQuery, Query, Question};
+use portcullis_controller::FatalError;
+use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
 
 use crate::exit::{self, Outcome};
@@ -20,10 +20,10 @@ use crate::output::{self, Output};
   portcullis explain POST https://shop.localhost/ -H 'x-version: 2' --from gateway.yaml -o json
   portcullis explain tls://db.example:5432 --from gateway.yaml
 
-tls://HOST:PORT asks about a TLS connection that carries no requests, by its server name; tcp://HOST:PORT and
-udp://HOST:PORT ask about what TCP and UDP listeners pass on.
+tls://HOST:PORT explains a TLS connection to a TLSRoute, by its SNI; tcp://HOST:PORT and
+udp://HOST:PORT explain traffic to TCP and UDP listeners.
 
-A Host header (-H 'Host: NAME') is for the request, and the URL's host for the TLS handshake, as with curl.")]
+As with curl, -H 'Host: NAME' sets the request's host, and the URL's host is still used as the SNI.")]
 pub(crate) struct Explain {
     /// The request: an optional method (default: GET) and a URL; or a tls://, tcp:// or udp:// address
     #[arg(value_name = "[METHOD] URL", required = true)]
@@ -53,44 +53,42 @@ pub(crate) struct Explain {
 }
 
 impl Explain {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (method, url, more) = self.request()?;
-        let asked = self.asked(method, url)?;
+        let query = self.query(method, url)?;
         let paths: Vec<PathBuf> = self.from.iter().cloned().chain(more.iter().map(PathBuf::from)).collect();
         let offline = self.access.read_cluster_or(&paths)?;
-        let report = asked.explain(&offline, self.admin)?;
+        let report = query.explain(&offline, self.admin)?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,
             Output::Json => output::print_json(
                 &serde_json::to_value(&report)
-                    .map_err(|error| Failure::new(format!("cannot write JSON: {error}")))?,
+                    .map_err(|error| FatalError::new(format!("cannot write JSON: {error}")))?,
             )?,
         }
         if !self.granted.is_empty() && !report.has_listener_filters() {
             output::print_error(
-                "note: the request meets no filter of a listener, so --granted has no effect\n",
+                "note: no listener filter applies to the request, so --granted has no effect\n",
             );
         }
         Ok(exit::report_rejected(offline))
     }
 
     /// Builds the query from the command line.
-    fn asked(&self, method: Option<&str>, url: &str) -> Result<Query, Failure> {
+    fn query(&self, method: Option<&str>, url: &str) -> Result<Query, FatalError> {
         let locality = self.locality.locality();
-        let asked = match ConnectionQuery::parse(url) {
+        let query = match ConnectionQuery::parse(url) {
             Some(_) if method.is_some() || !self.headers.is_empty() || !self.granted.is_empty() => {
-                return Err(Failure::usage("a connection has neither method nor headers"));
+                return Err(FatalError::usage("a connection has no method or headers"));
             }
-            Some(question) => {
-                question.map(|question| Query::Connection(question.at(self.port_offset, locality)))
-            }
-            None => Question::new(method.unwrap_or("GET"), url, &self.headers)
-                .and_then(|question| question.granted(&self.granted))
-                .map(|question| Query::Request(question.behind_offset(self.port_offset).at(locality))),
+            Some(parsed) => parsed.map(|parsed| Query::Connection(parsed.at(self.port_offset, locality))),
+            None => RequestQuery::new(method.unwrap_or("GET"), url, &self.headers)
+                .and_then(|parsed| parsed.granted(&self.granted))
+                .map(|parsed| Query::Request(parsed.with_port_offset(self.port_offset).at(locality))),
         };
-        asked.map_err(|error| {
-            let failure = Failure::usage(error.to_string());
-            match error.is_of_url() {
+        query.map_err(|error| {
+            let failure = FatalError::usage(error.to_string());
+            match error.is_in_url() {
                 true => failure
                     .hint("write explain [METHOD] URL, such as http://a.example/path or tls://a.example:443"),
                 false => failure,
@@ -99,12 +97,12 @@ impl Explain {
     }
 
     /// Splits the positional arguments into the optional method, the URL, and further paths for `--from`.
-    fn request(&self) -> Result<(Option<&str>, &str, &[String]), Failure> {
+    fn request(&self) -> Result<(Option<&str>, &str, &[String]), FatalError> {
         let is_method = |word: &str| !word.contains(['/', ':', '.']);
         match self.request.as_slice() {
             [method, url, more @ ..] if is_method(method) => Ok((Some(method), url, more)),
             [url, more @ ..] => Ok((None, url, more)),
-            [] => Err(Failure::usage("a URL is missing")),
+            [] => Err(FatalError::usage("a URL is missing")),
         }
     }
 }

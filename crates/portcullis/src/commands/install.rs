@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 
 use crate::exit::Outcome;
 
@@ -14,14 +14,15 @@ use crate::exit::Outcome;
 #[derive(Args, Debug)]
 pub(crate) struct Install {
     /// The target directory
-    #[arg(value_name = "FOLDER")]
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
 impl Install {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let target = self.folder.join("portcullis");
-        let failed = |error: io::Error| Failure::new(format!("cannot write {}: {error}", target.display()));
+        let failed =
+            |error: io::Error| FatalError::new(format!("cannot write {}: {error}", target.display()));
         copy(&target).map_err(failed)?;
         Ok(Outcome::Clean)
     }

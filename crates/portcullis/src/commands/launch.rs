@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::Args;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_fleet::host;
 
 use crate::exit::Outcome;
@@ -22,8 +22,8 @@ pub(crate) struct Launch {
 }
 
 impl Launch {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let error = host::exec_tied(self.parent, &self.program, &self.arguments);
-        Err(Failure::new(format!("cannot run {}: {error}", Path::new(&self.program).display())))
+        Err(FatalError::new(format!("cannot run {}: {error}", Path::new(&self.program).display())))
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use portcullis_controller::{Failure, RemoteProxy, runtime};
+use portcullis_controller::{FatalError, RemoteProxy, runtime};
 use portcullis_proxy::ProxyOptions;
 
 use crate::exit::Outcome;
@@ -17,13 +17,13 @@ use crate::options::{DataPlaneOptions, UpstreamOptions, values};
   portcullis proxy --controller 192.0.2.1:18000 --node-id edge/web-0 --cluster edge/web
 
 A controller with `--data-plane fleet --engine native` starts these in pods. A proxy is ready
-once it serves a complete configuration, and serves on when controllers are gone.")]
+once it serves a complete configuration, and keeps serving if it loses its controllers.")]
 pub(crate) struct Proxy {
     /// Address of the controller's xDS server
     #[arg(long, value_name = "HOST:PORT", value_parser = values::host_and_port)]
     controller: (String, u16),
     /// Directory with ca.crt, tls.crt and tls.key for mTLS with the controller; reloaded when they change
-    #[arg(long, value_name = "FOLDER", default_value = "/etc/portcullis/xds")]
+    #[arg(long, value_name = "DIR", default_value = "/etc/portcullis/xds")]
     certificates: PathBuf,
     /// A unique name for this proxy
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
@@ -33,7 +33,7 @@ pub(crate) struct Proxy {
     cluster: String,
     /// Directory for the last complete configuration, including private keys, which lets the proxy start without a
     /// controller
-    #[arg(long, value_name = "FOLDER", default_value = "/var/lib/portcullis")]
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/portcullis")]
     state_dir: PathBuf,
     #[command(flatten)]
     upstreams: UpstreamOptions,
@@ -44,7 +44,7 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    pub(crate) fn run(self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(self) -> Result<Outcome, FatalError> {
         self.logs.start()?;
         let options = ProxyOptions { upstreams: self.upstreams.scope(), ..self.data_plane.proxy(0)? };
         let proxy = RemoteProxy {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use clap::Args;
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_controller::{Failure, Manifests, Standalone, Startup, runtime};
+use portcullis_controller::{FatalError, Manifests, Standalone, Startup, runtime};
 use portcullis_inspect::banner::{banner, logs_to_stdout};
 use portcullis_inspect::render::{Paint, diagnostics_text, tally};
 use portcullis_proxy::ProxyOptions;
@@ -24,7 +24,7 @@ use crate::output;
   portcullis run /etc/portcullis --bind 192.0.2.1 --access-log json --drain-delay 5s
   portcullis run /etc/portcullis --envoy /usr/local/bin/envoy
 
-SIGTERM and SIGINT drain, a second one ends at once. SIGHUP and SIGUSR1 reopen the access log's file.")]
+SIGTERM or SIGINT drains connections; a second one exits immediately. SIGHUP or SIGUSR1 reopens the access log.")]
 pub(crate) struct Run {
     /// Files and directories to read (*.yaml, *.yml, *.json, recursively); - reads standard input
     #[arg(value_name = "PATH", required = true)]
@@ -52,7 +52,7 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let level = self.logs.start()?;
         let runtime = runtime()?;
         let _context = runtime.enter();
@@ -62,7 +62,7 @@ impl Run {
         };
         let manifests = Manifests::watch(&self.paths)?;
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
-            return Ok(refuse(manifests.diagnostics()));
+            return Ok(reject(manifests.diagnostics()));
         }
         let (gateway, print_banner) = (self.gateway(), |startup: &Startup| self.print_banner(startup));
         match engine {
@@ -90,13 +90,13 @@ impl Run {
     }
 
     /// Prints to standard output, unless a machine-readable access log goes there.
-    fn print_banner(&self, startup: &Startup) -> Result<(), Failure> {
+    fn print_banner(&self, startup: &Startup) -> Result<(), FatalError> {
         if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&startup.model) {
             self.logs.announce(|paint| banner(startup, paint));
             return Ok(());
         }
         logs::print(&banner(startup, Paint::stdout()))
-            .map_err(|error| Failure::new(format!("cannot start a thread: {error}")))
+            .map_err(|error| FatalError::new(format!("cannot start a thread: {error}")))
     }
 }
 
@@ -107,7 +107,7 @@ enum EngineOptions<'a> {
 }
 
 /// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
-fn refuse(diagnostics: &[Diagnostic]) -> Outcome {
+fn reject(diagnostics: &[Diagnostic]) -> Outcome {
     let is_wrong = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
     let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_wrong).cloned().collect();
     // Write directly, so that a slow reader gets everything. No signal handler is installed yet, so SIGTERM still
@@ -118,7 +118,7 @@ fn refuse(diagnostics: &[Diagnostic]) -> Outcome {
         diagnostics_text(&wrong, Paint::stderr()),
         tally(&wrong)
     ));
-    Outcome::Refused
+    Outcome::Errors
 }
 
 /// Where echo backends listen. With a port, they use consecutive ports from there.
@@ -131,7 +131,7 @@ impl FromStr for EchoAddress {
     fn from_str(text: &str) -> Result<Self, String> {
         let address = text.parse().or_else(|_| text.parse().map(|ip: IpAddr| SocketAddr::new(ip, 0)));
         address.map(Self).map_err(|_| {
-            "expected nothing, or an address, best written --echo=127.0.0.1:3000; paths stand before --echo".to_owned()
+            "expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo".to_owned()
         })
     }
 }
@@ -177,8 +177,7 @@ mod tests {
         assert_eq!(
             taken.lines().next(),
             Some(
-                "error: invalid value 'dir' for '--echo [<IP[:PORT]>]': expected nothing, or an address, best written \
-                 --echo=127.0.0.1:3000; paths stand before --echo"
+                "error: invalid value 'dir' for '--echo [<IP[:PORT]>]': expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo"
             )
         );
     }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use portcullis_controller::{Failure, conditions};
+use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::render::{Paint, statuses_json, statuses_text};
 
 use crate::exit::{self, Outcome};
@@ -35,7 +35,7 @@ enum Format {
 }
 
 impl Status {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let offline = self.access.read_cluster_or(&self.paths)?;
         let items = conditions::snapshot(offline.resolver.resolved());
         match self.output {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::translate;
 
 use crate::exit::{self, Outcome};
@@ -47,7 +47,7 @@ enum Format {
 }
 
 impl Translate {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (json, offline) = match self.to {
             Form::Bootstrap => translate::to_bootstrap(&self.paths)?,
             Form::Model => translate::to_model(&self.paths)?,

@@ -1,7 +1,7 @@
 //! `portcullis version`.
 
 use clap::Args;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use serde_json::json;
 
 use crate::exit::Outcome;
@@ -19,7 +19,7 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    pub(crate) fn run(&self) -> Result<Outcome, Failure> {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let version = env!("CARGO_PKG_VERSION");
         match self.output {
             Output::Text => output::print(&format!("portcullis {version} (Gateway API {GATEWAY_API})\n"))?,

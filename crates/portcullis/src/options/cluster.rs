@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller::Failure;
+use portcullis_controller::FatalError;
 use portcullis_inspect::Offline;
 
 /// The cluster to read.
@@ -24,7 +24,7 @@ impl AccessOptions {
     }
 
     /// Reads the cluster if an option names one, and `paths` otherwise.
-    pub(crate) fn read_cluster_or(&self, paths: &[PathBuf]) -> Result<Offline, Failure> {
+    pub(crate) fn read_cluster_or(&self, paths: &[PathBuf]) -> Result<Offline, FatalError> {
         match self.kubeconfig.is_some() || self.context.is_some() {
             true => Offline::read_cluster(&self.access()),
             false => Ok(Offline::read(paths)),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use ipnet::IpNet;
 use portcullis_api::spelling::nearest;
-use portcullis_controller::{Failure, MAX_WORKERS, ProcessOverrides};
+use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
 use portcullis_proxy::{
     AccessLogFormat, AccessLogOptions, Clock, Destination, LimitError, Limits, ProxyOptions, default_workers,
@@ -66,7 +66,7 @@ impl DataPlaneOptions {
     }
 
     /// The options of the native proxy.
-    pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, Failure> {
+    pub(crate) fn proxy(&self, port_offset: u16) -> Result<ProxyOptions, FatalError> {
         Ok(ProxyOptions {
             workers: self.overrides().workers(None).unwrap_or_else(default_workers).clamp(1, MAX_WORKERS),
             port_offset,
@@ -85,7 +85,7 @@ impl DataPlaneOptions {
     /// The xDS settings for Envoy.
     ///
     /// If an option was given that only the native proxy supports, so that it is not silently ignored.
-    pub(crate) fn envoy(&self, port_offset: u16) -> Result<Settings, Failure> {
+    pub(crate) fn envoy(&self, port_offset: u16) -> Result<Settings, FatalError> {
         let native = [
             ("--access-log", self.access_log.is_some()),
             ("--debug-header", self.debug_header.is_some()),
@@ -93,9 +93,10 @@ impl DataPlaneOptions {
             ("--trusted-proxies", !self.trusted_proxies.is_empty()),
         ];
         if let Some((option, _)) = native.into_iter().find(|(_, given)| *given) {
-            let failure =
-                Failure::usage(format!("{option} is the native data plane's: Envoy cannot be told"));
-            return Err(failure.hint(format!("leave out {option}, or serve without Envoy")));
+            let failure = FatalError::usage(format!(
+                "{option} is only supported by the native data plane, not by Envoy"
+            ));
+            return Err(failure.hint(format!("remove {option}, or use the native data plane")));
         }
         Ok(Settings {
             port_offset,
@@ -135,7 +136,7 @@ impl DataPlaneOptions {
     }
 
     /// The first per-process option that was given, if any. A fleet's proxies get these settings elsewhere.
-    pub(crate) fn of_process(&self) -> Option<&'static str> {
+    pub(crate) fn first_per_process_option(&self) -> Option<&'static str> {
         let options = [
             ("--workers", self.workers.is_some()),
             ("--drain-delay", self.drain_delay.is_some()),
@@ -149,30 +150,30 @@ impl DataPlaneOptions {
     /// These options as arguments for the proxies of a native fleet.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let mut arguments = Vec::new();
-        let mut say = |name: &str, value: String| arguments.push(format!("{name}={value}"));
-        self.trusted_proxies.iter().for_each(|network| say("--trusted-proxies", network.to_string()));
-        self.proxy_protocol.iter().for_each(|port| say("--proxy-protocol", port.to_string()));
+        let mut push = |name: &str, value: String| arguments.push(format!("{name}={value}"));
+        self.trusted_proxies.iter().for_each(|network| push("--trusted-proxies", network.to_string()));
+        self.proxy_protocol.iter().for_each(|port| push("--proxy-protocol", port.to_string()));
         if let Some(AccessLogOptions { format, path }) = &self.access_log {
             let format = match format {
                 AccessLogFormat::Text => "text",
                 AccessLogFormat::Json => "json",
             };
             let path = path.as_ref().map(|path| format!("={}", path.display())).unwrap_or_default();
-            say("--access-log", format!("{format}{path}"));
+            push("--access-log", format!("{format}{path}"));
         }
         if let Some(name) = &self.debug_header {
-            say("--debug-header", name.as_str().to_owned());
+            push("--debug-header", name.as_str().to_owned());
         }
-        self.limits.iter().for_each(|limit| say("--limit", limit.clone()));
+        self.limits.iter().for_each(|limit| push("--limit", limit.clone()));
         arguments
     }
 
-    fn limits(&self) -> Result<Limits, Failure> {
+    fn limits(&self) -> Result<Limits, FatalError> {
         let mut limits = Limits::default();
         for setting in &self.limits {
             let parts = setting.split_once('=');
             let (name, value) = parts.ok_or_else(|| {
-                Failure::usage(format!("--limit {setting}: it has the form NAME=VALUE"))
+                FatalError::usage(format!("--limit {setting}: expected NAME=VALUE"))
                     .hint("for example --limit head-timeout=5s")
             })?;
             limits.set(name, value).map_err(|error| unusable(setting, &error))?;
@@ -182,8 +183,8 @@ impl DataPlaneOptions {
 }
 
 /// The error for an invalid `--limit`, with a suggestion for a misspelled name.
-fn unusable(setting: &str, error: &LimitError) -> Failure {
-    let failure = Failure::usage(format!("--limit {setting}: {error}"));
+fn unusable(setting: &str, error: &LimitError) -> FatalError {
+    let failure = FatalError::usage(format!("--limit {setting}: {error}"));
     let LimitError::Unknown(name) = error else { return failure };
     match nearest(name, Limits::table().iter().map(|limit| limit.name)) {
         Some(meant) => failure.hint(format!("did you mean {meant}?")),
@@ -240,7 +241,7 @@ fn access_log(text: &str) -> Result<AccessLogOptions, String> {
 }
 
 fn header_name(text: &str) -> Result<HeaderName, String> {
-    HeaderName::new(text).ok_or_else(|| "expected the name of a header".to_owned())
+    HeaderName::new(text).ok_or_else(|| "expected a header name".to_owned())
 }
 
 #[cfg(test)]
@@ -307,12 +308,12 @@ mod tests {
     fn arguments_round_trip() {
         let line = "--trusted-proxies 10.0.0.0/8,::1 --proxy-protocol 80,443 --access-log json=/tmp/a --debug-header x-why \
                     --limit head-timeout=2s --limit slow-start=0s";
-        let told = parse(line).unwrap();
-        let again = parse(&told.arguments().join(" ")).unwrap();
-        let (told, again) = (told.proxy(0).unwrap(), again.proxy(0).unwrap());
-        assert_eq!(format!("{told:?}"), format!("{again:?}"));
+        let original = parse(line).unwrap();
+        let again = parse(&original.arguments().join(" ")).unwrap();
+        let (original, again) = (original.proxy(0).unwrap(), again.proxy(0).unwrap());
+        assert_eq!(format!("{original:?}"), format!("{again:?}"));
         assert_eq!(parse("").unwrap().arguments(), [""; 0]);
-        assert_eq!(parse("--zone a").unwrap().of_process(), Some("--zone"));
+        assert_eq!(parse("--zone a").unwrap().first_per_process_option(), Some("--zone"));
     }
 
     #[test]

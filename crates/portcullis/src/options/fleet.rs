@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use portcullis_controller::{FleetConfig, NamespacedName, Translation};
+use portcullis_controller::{FleetConfig, FleetEngine, NamespacedName};
 use portcullis_model::UpstreamScope;
 
 use crate::options::values;
 
 /// Where traffic is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Placing {
+pub(crate) enum DataPlaneMode {
     /// In this process, for GatewayClasses with controllerName portcullis.dev/gateway-controller
     Embedded,
     /// In a separate Deployment of proxies for each Gateway
@@ -21,7 +21,7 @@ pub(crate) enum Placing {
 
 /// The proxy that fleets run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum FleetEngine {
+pub(crate) enum EngineName {
     /// Envoy, for GatewayClasses with controllerName portcullis.dev/envoy-gateway-controller
     #[default]
     Envoy,
@@ -34,7 +34,7 @@ pub(crate) enum FleetEngine {
 pub(crate) struct FleetOptions {
     /// The proxy that fleets run (default: envoy)
     #[arg(long, value_name = "ENGINE", value_enum)]
-    engine: Option<FleetEngine>,
+    engine: Option<EngineName>,
     /// Listen address of the xDS server that configures the proxies (default: port 18000 on all addresses)
     #[arg(long, value_name = "ADDR")]
     xds_listen: Option<SocketAddr>,
@@ -43,7 +43,7 @@ pub(crate) struct FleetOptions {
     #[arg(long, value_name = "NAMESPACE/NAME", conflicts_with = "xds_certificates")]
     xds_secret: Option<NamespacedName>,
     /// Use ca.crt, tls.crt and tls.key from this directory instead of --xds-secret; reloaded when they change
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     xds_certificates: Option<PathBuf>,
     /// The address that proxies use to reach the xDS server (default: the Service portcullis-xds in the pod's
     /// namespace, on the port of --xds-listen)
@@ -72,7 +72,7 @@ const IMAGE: &str = concat!("portcullis:", env!("CARGO_PKG_VERSION"));
 
 impl FleetOptions {
     /// The first of these options that was given, if any.
-    pub(crate) fn given(&self) -> Option<&'static str> {
+    pub(crate) fn first_given(&self) -> Option<&'static str> {
         let options = [
             ("--engine", self.engine.is_some()),
             ("--xds-listen", self.xds_listen.is_some()),
@@ -87,7 +87,7 @@ impl FleetOptions {
     }
 
     /// The proxy that fleets run.
-    pub(crate) fn engine(&self) -> FleetEngine {
+    pub(crate) fn engine(&self) -> EngineName {
         self.engine.unwrap_or_default()
     }
 
@@ -99,7 +99,7 @@ impl FleetOptions {
     /// These options with their defaults filled in.
     pub(crate) fn config(
         &self,
-        engine: Translation,
+        engine: FleetEngine,
         upstreams: UpstreamScope,
         proxy_args: Vec<String>,
     ) -> FleetConfig {

@@ -89,9 +89,9 @@ mod tests {
     /// A controller passes the option on to its fleets.
     #[test]
     fn arguments_round_trip() {
-        let told = parse(&["--allow-backend", "127.0.0.0/8,::1,unix"]).unwrap();
-        let arguments = told.arguments();
+        let original = parse(&["--allow-backend", "127.0.0.0/8,::1,unix"]).unwrap();
+        let arguments = original.arguments();
         let again = parse(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
-        assert_eq!(again.scope(), told.scope());
+        assert_eq!(again.scope(), original.scope());
     }
 }

@@ -237,10 +237,10 @@ fn an_access_log_that_envoy_rejects_closes_no_port() {
     world.write_gateway(&logging(&["/nonexistent/one", good.to_str().unwrap(), "/nonexistent/two"], ""), "");
     let world = world.run().unwrap();
     world.wait_for_statuses([("/", 200)]);
-    world.logged(&["Refused=True", "without an access log", "/nonexistent/one", "/nonexistent/two"]);
+    world.logged(&["Refused=True", "rejected an access log", "/nonexistent/one", "/nonexistent/two"]);
     assert!(good.exists());
     world.write_gateway(&logging(&[good.to_str().unwrap()], "'a ++ ('"), "");
     let world = world.run().unwrap();
     world.wait_for_statuses([("/", 200)]);
-    world.logged(&["Refused=True", "without an access log", "a ++ ("]);
+    world.logged(&["Refused=True", "rejected an access log", "a ++ ("]);
 }

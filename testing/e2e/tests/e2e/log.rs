@@ -84,7 +84,7 @@ fn a_reload_logs_what_changed_and_the_result() {
     replace(&file, &serving(&both, "web"));
     running.expect([
         "INFO reloaded: 1 changed (HTTPRoute/default/r)",
-        "INFO no longer: parent Gateway wbe does not exist or belongs to another controller object=HTTPRoute/default/r code=\"PC0404\"",
+        "INFO resolved: parent Gateway wbe does not exist or belongs to another controller object=HTTPRoute/default/r code=\"PC0404\"",
     ]);
     replace(&file, &serving(&both[..1], "web"));
     running.expect([
@@ -114,8 +114,7 @@ fn a_port_in_use_is_logged_once() {
     first.expect([&format!("INFO listening local=127.0.0.1:{port} transport=tcp")]);
     let second = Logged::run(folder.path(), &[]);
     second.expect([&format!(
-        "WARN cannot listen on 127.0.0.1:{port}: the port is in use; another process has it (`ss -lntup` names it): \
-         stop that, or choose another port"
+        "WARN cannot listen on 127.0.0.1:{port}: the port is in use; another process is using the port (see `ss -lntup`): stop it, or choose another port"
     )]);
     // Nothing else was said: the next line is of the next event.
     replace(&other, &serving(&[("a", port)], "wbe"));
@@ -131,8 +130,7 @@ fn suspicious_proxy_protocol_options_are_logged() {
     let (port_text, other_text) = (port.to_string(), other.to_string());
     let believing = Logged::run(folder.path(), &["--proxy-protocol", &port_text]);
     believing.expect([
-        "WARN --proxy-protocol without --trusted-proxies: whoever reaches the port says which client they are; name \
-         the load balancers' networks",
+        "WARN --proxy-protocol without --trusted-proxies: any client that reaches the port can spoof its address; set --trusted-proxies to the load balancers' CIDRs",
         &format!("INFO listening local=127.0.0.1:{port} transport=tcp"),
     ]);
     drop(believing);

@@ -95,7 +95,7 @@ fn a_corrupt_cache_is_logged_and_ignored() {
     fs::write(home.cache(), kept).unwrap();
 
     let mut proxy = home.start(address);
-    let line = "the configuration of before is of no use: it is damaged; a controller has to give it";
+    let line = "the saved configuration is unusable: it is damaged; waiting for a controller";
     wait_for("it says so", || home.log().contains(line).then_some(()));
     wait_for("it lives", || readiness(&proxy).filter(|status| *status == 503));
     let mut controller = Controller::start_at(address, &authority);

@@ -8,28 +8,28 @@ use portcullis_api::ObjectKey;
 use portcullis_store::{BindFailure, BindOutcome, Change, Report, ReportKey};
 use portcullis_xds::{Event, Generation, Node, RefusalReason, Resource, ResourceType, Snapshot, address_of};
 
-use crate::active_reports::Told;
+use crate::active_reports::ActiveReports;
 use crate::envoy::bind_failure;
 use crate::reconciler::point;
 
 /// How long proxies may take to reconnect, after a disconnect or a controller restart, before they are reported
 /// absent. A proxy retries at least every three seconds.
-pub(in crate::cluster) const ABSENCE: Duration = Duration::from_secs(15);
+pub(in crate::cluster) const RECONNECT_GRACE: Duration = Duration::from_secs(15);
 
 /// The resource types that represent a bound address, for each engine. The resource name encodes the address.
 const BOUND: [ResourceType; 2] = [ResourceType::Listener, ResourceType::NativePort];
 
 /// The status message of a fleet without a connected proxy.
-const NOBODY: &str = "no proxy of the Gateway is connected to this controller yet";
+const NO_PROXY: &str = "no proxy of the Gateway is connected to this controller yet";
 
 /// The ACK state of all fleets.
-pub(super) struct Heard {
+pub(super) struct FleetAckState {
     started: Instant,
     fleets: BTreeMap<Arc<str>, Fleet>,
     /// What each fleet's pods are waiting for, if known. `None` means that some pods are ready.
     pods: HashMap<Arc<str>, Option<Arc<str>>>,
     /// Proxies of fleets that are not published yet, or were withdrawn.
-    strangers: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
+    unpublished: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
 }
 
 struct Fleet {
@@ -39,10 +39,10 @@ struct Fleet {
     wanted: Versions,
     proxies: HashMap<Arc<str>, Proxy>,
     /// When the fleet is reported absent if it still has no proxy.
-    awaited: Instant,
+    absent_after: Instant,
     /// What its pods are waiting for, if known.
     pods: Option<Option<Arc<str>>>,
-    told: Told,
+    reported: ActiveReports,
 }
 
 /// Listener versions by name.
@@ -53,18 +53,18 @@ struct Proxy {
     /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
     applied: Versions,
-    refused: BTreeMap<Arc<str>, Refused>,
+    refused: BTreeMap<Arc<str>, Nack>,
 }
 
-struct Refused {
+struct Nack {
     version: Arc<str>,
     failure: BindFailure,
-    words: Arc<str>,
+    message: Arc<str>,
 }
 
-impl Heard {
+impl FleetAckState {
     pub(super) fn new(now: Instant) -> Self {
-        Self { started: now, fleets: BTreeMap::new(), pods: HashMap::new(), strangers: HashMap::new() }
+        Self { started: now, fleets: BTreeMap::new(), pods: HashMap::new(), unpublished: HashMap::new() }
     }
 
     /// Records the snapshot that was published for a fleet.
@@ -77,40 +77,41 @@ impl Heard {
         let addresses = BOUND.into_iter().flat_map(|kind| snapshot.of(kind));
         let wanted = addresses.map(|one| (Arc::clone(&one.name), Arc::clone(&one.version))).collect();
         // After a restart, give proxies time to reconnect.
-        let awaited = if now < self.started + ABSENCE { self.started + ABSENCE } else { now };
-        let (strangers, pods, owner) = (&mut self.strangers, &self.pods, owner.clone());
+        let absent_after =
+            if now < self.started + RECONNECT_GRACE { self.started + RECONNECT_GRACE } else { now };
+        let (unpublished, pods, owner) = (&mut self.unpublished, &self.pods, owner.clone());
         let fleet = self.fleets.entry(Arc::clone(name)).or_insert_with(|| Fleet {
             owner,
             generation,
             wanted: Versions::new(),
-            proxies: strangers.remove(name).unwrap_or_default(),
-            awaited,
+            proxies: unpublished.remove(name).unwrap_or_default(),
+            absent_after,
             pods: pods.get(name).cloned(),
-            told: Told::default(),
+            reported: ActiveReports::default(),
         });
         (fleet.generation, fleet.wanted) = (generation, wanted);
-        fleet.tell(now)
+        fleet.report_changes(now)
     }
 
     /// Records what a fleet's pods are waiting for: `None` if some are ready.
-    pub(super) fn see(&mut self, name: &str, awaits: Option<&Arc<str>>, now: Instant) -> Vec<Change> {
+    pub(super) fn observe(&mut self, name: &str, awaits: Option<&Arc<str>>, now: Instant) -> Vec<Change> {
         self.pods.insert(name.into(), awaits.cloned());
         let Some(fleet) = self.fleets.get_mut(name) else { return Vec::new() };
         fleet.pods = Some(awaits.cloned());
-        fleet.tell(now)
+        fleet.report_changes(now)
     }
 
     /// Forgets a fleet.
     pub(super) fn withdraw(&mut self, name: &str) -> Vec<Change> {
         let Some((name, mut fleet)) = self.fleets.remove_entry(name) else { return Vec::new() };
         if !fleet.proxies.is_empty() {
-            self.strangers.insert(name, fleet.proxies);
+            self.unpublished.insert(name, fleet.proxies);
         }
-        fleet.told.renew([])
+        fleet.reported.replace([])
     }
 
     /// Handles an event of the xDS server. Returns the reports that changed.
-    pub(super) fn hear(&mut self, event: &Event, now: Instant) -> Vec<Change> {
+    pub(super) fn handle_event(&mut self, event: &Event, now: Instant) -> Vec<Change> {
         let (Event::Connected { node }
         | Event::Disconnected { node }
         | Event::Applied { node, .. }
@@ -118,14 +119,16 @@ impl Heard {
         | Event::Dropped { node, .. }
         | Event::Settled { node, .. }) = event;
         let Some(fleet) = self.fleets.get_mut(&node.cluster) else {
-            let proxies = self.strangers.entry(Arc::clone(&node.cluster)).or_default();
-            note(proxies, node, event);
-            self.strangers.retain(|_, proxies| !proxies.is_empty());
+            let proxies = self.unpublished.entry(Arc::clone(&node.cluster)).or_default();
+            update_proxy(proxies, node, event);
+            self.unpublished.retain(|_, proxies| !proxies.is_empty());
             return Vec::new();
         };
-        note(&mut fleet.proxies, node, event);
+        update_proxy(&mut fleet.proxies, node, event);
         match event {
-            Event::Disconnected { .. } if fleet.proxies.is_empty() => fleet.awaited = now + ABSENCE,
+            Event::Disconnected { .. } if fleet.proxies.is_empty() => {
+                fleet.absent_after = now + RECONNECT_GRACE
+            }
             Event::Settled { node, generation } if *generation == fleet.generation => {
                 if let Some(proxy) = fleet.proxies.get_mut(&node.id) {
                     proxy.settle(&fleet.wanted);
@@ -133,23 +136,23 @@ impl Heard {
             }
             _ => {}
         }
-        fleet.tell(now)
+        fleet.report_changes(now)
     }
 
     /// When to call [`expire`](Self::expire) next, if at all.
     pub(super) fn next(&self) -> Option<Instant> {
-        let absent = self.fleets.values().filter(|fleet| fleet.is_absent() && !fleet.is_told_absent());
-        absent.map(|fleet| fleet.awaited).min()
+        let absent = self.fleets.values().filter(|fleet| fleet.is_absent() && !fleet.is_reported_absent());
+        absent.map(|fleet| fleet.absent_after).min()
     }
 
     /// Reports the fleets whose proxies did not connect in time.
-    pub(super) fn late(&mut self, now: Instant) -> Vec<Change> {
-        self.fleets.values_mut().flat_map(|fleet| fleet.tell(now)).collect()
+    pub(super) fn expire(&mut self, now: Instant) -> Vec<Change> {
+        self.fleets.values_mut().flat_map(|fleet| fleet.report_changes(now)).collect()
     }
 }
 
 /// Updates the state of the proxy that an event is about.
-fn note(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Event) {
+fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Event) {
     match event {
         Event::Connected { .. } => proxies.entry(Arc::clone(&node.id)).or_default().streams += 1,
         Event::Disconnected { .. } => {
@@ -180,13 +183,13 @@ impl Proxy {
         self.applied.insert(Arc::clone(&resource.name), Arc::clone(&resource.version));
     }
 
-    fn refuse(&mut self, resource: &Resource, reason: RefusalReason, words: &Arc<str>) {
+    fn refuse(&mut self, resource: &Resource, reason: RefusalReason, message: &Arc<str>) {
         let failure = match reason {
-            RefusalReason::CannotBind => crate::reconciler::cause(&bind_failure(words)),
+            RefusalReason::CannotBind => crate::reconciler::cause(&bind_failure(message)),
             RefusalReason::Invalid => BindFailure::Refused,
             RefusalReason::AccessLog => return, // the listener still serves
         };
-        let refused = Refused { version: Arc::clone(&resource.version), failure, words: Arc::clone(words) };
+        let refused = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
         self.refused.insert(Arc::clone(&resource.name), refused);
     }
 
@@ -212,26 +215,26 @@ impl Fleet {
         self.proxies.is_empty() && self.pods != Some(None)
     }
 
-    fn is_told_absent(&self) -> bool {
-        self.told.get(&ReportKey::FleetAwaits(self.owner.clone())).is_some()
+    fn is_reported_absent(&self) -> bool {
+        self.reported.get(&ReportKey::FleetAwaits(self.owner.clone())).is_some()
     }
 
     /// Recomputes the fleet's reports and returns those that changed.
-    fn tell(&mut self, now: Instant) -> Vec<Change> {
+    fn report_changes(&mut self, now: Instant) -> Vec<Change> {
         let reports: Vec<Report> = match self.proxies.is_empty() {
             // The proxies are connected to another controller. They only become ready once they have their whole
             // configuration.
             true if self.pods == Some(None) => {
                 self.wanted.keys().filter_map(|name| self.bound(name)).collect()
             }
-            true if now < self.awaited && !self.is_told_absent() => return Vec::new(),
+            true if now < self.absent_after && !self.is_reported_absent() => return Vec::new(),
             true => {
-                let what = self.pods.clone().flatten().unwrap_or_else(|| NOBODY.into());
+                let what = self.pods.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
                 vec![Report::FleetAwaits(self.owner.clone(), what)]
             }
             false => self.wanted.iter().filter_map(|(name, version)| self.report(name, version)).collect(),
         };
-        self.told.renew(reports)
+        self.reported.replace(reports)
     }
 
     fn bound(&self, name: &str) -> Option<Report> {
@@ -248,14 +251,14 @@ impl Fleet {
             self.proxies.values().find(|proxy| refuses(proxy) && !proxy.applied.contains_key(name));
         if let Some(refused) = refusing.and_then(|proxy| proxy.refused.get(name)) {
             let outcome =
-                BindOutcome::Failed { failure: refused.failure, message: Arc::clone(&refused.words) };
+                BindOutcome::Failed { failure: refused.failure, message: Arc::clone(&refused.message) };
             return Some(Report::FleetBind(self.owner.clone(), point, outcome));
         }
         let has = |proxy: &Proxy| proxy.applied.get(name) == Some(version);
         let serves = |proxy: &Proxy| proxy.applied.contains_key(name);
         match self.proxies.values().any(has) {
             true => self.bound(name),
-            false if self.proxies.values().any(serves) => self.told.get(&key).cloned(),
+            false if self.proxies.values().any(serves) => self.reported.get(&key).cloned(),
             false => None,
         }
     }

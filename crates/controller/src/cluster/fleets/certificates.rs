@@ -5,38 +5,38 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use portcullis_cluster::{Client, ManagedSecret, ObservedSecret};
-use portcullis_fleet::authority::{Authority, Issued};
+use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::server_tls::Trust;
+use super::server_tls::TlsReceiver;
 
 /// How often certificates are checked for renewal.
 const INTERVAL: Duration = Duration::from_secs(600);
 /// The retry interval after an error.
-const PAUSE: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The metadata of each fleet's Secret, by fleet name.
-pub(super) type Wanted = BTreeMap<String, Value>;
+pub(super) type DesiredSecrets = BTreeMap<String, Value>;
 
 /// Issues and renews the certificates while this controller is the leader.
 pub(super) struct Certificates {
     client: Client,
-    trust: Trust,
+    trust: TlsReceiver,
     leading: watch::Receiver<bool>,
-    wanted: watch::Receiver<Arc<Wanted>>,
+    wanted: watch::Receiver<Arc<DesiredSecrets>>,
     /// The last known content of each Secret, by fleet name.
-    known: BTreeMap<String, (Value, Issued)>,
+    known: BTreeMap<String, (Value, IssuedCertificate)>,
 }
 
 impl Certificates {
     /// Spawns the task on the current runtime. The sender sets the desired Secrets.
     pub(super) fn start(
         client: Client,
-        trust: Trust,
+        trust: TlsReceiver,
         leading: watch::Receiver<bool>,
-    ) -> watch::Sender<Arc<Wanted>> {
+    ) -> watch::Sender<Arc<DesiredSecrets>> {
         let (want, wanted) = watch::channel(Arc::default());
         tokio::spawn(Self { client, trust, leading, wanted, known: BTreeMap::new() }.run());
         want
@@ -46,14 +46,14 @@ impl Certificates {
         loop {
             let wanted = Arc::clone(&self.wanted.borrow_and_update());
             let trusted = self.trust.borrow_and_update().clone();
-            let authority = trusted.as_ref().and_then(|trusted| trusted.authority.as_ref());
+            let authority = trusted.as_ref().and_then(|trusted| trusted.ca.as_ref());
             let mut pause = INTERVAL;
             self.known.retain(|fleet, (metadata, _)| wanted.get(fleet) == Some(metadata));
             if let Some(authority) = authority.filter(|_| *self.leading.borrow_and_update()) {
                 for (fleet, metadata) in wanted.iter() {
                     if let Err(problem) = self.issue(authority, fleet, metadata).await {
-                        tracing::warn!(fleet, "the certificate of a fleet is not written: {problem}");
-                        pause = PAUSE;
+                        tracing::warn!(fleet, "cannot write the fleet's client certificate: {problem}");
+                        pause = RETRY_INTERVAL;
                     }
                 }
             }
@@ -68,11 +68,17 @@ impl Certificates {
     }
 
     /// Ensures that a fleet's Secret holds a current certificate.
-    async fn issue(&mut self, authority: &Authority, fleet: &str, metadata: &Value) -> Result<(), String> {
+    async fn issue(
+        &mut self,
+        authority: &CertificateAuthority,
+        fleet: &str,
+        metadata: &Value,
+    ) -> Result<(), String> {
         let now = SystemTime::now();
         let known = self.known.get(fleet).map(|(_, issued)| issued.clone());
-        let still =
-            |has: &Issued| authority.for_fleet(fleet, Some(has.clone()), now).is_ok_and(|one| one == *has);
+        let still = |has: &IssuedCertificate| {
+            authority.for_fleet(fleet, Some(has.clone()), now).is_ok_and(|one| one == *has)
+        };
         if known.as_ref().is_some_and(still) {
             return Ok(());
         }
@@ -89,7 +95,10 @@ impl Certificates {
     }
 }
 
-fn issued(held: &ObservedSecret) -> Option<Issued> {
+fn issued(held: &ObservedSecret) -> Option<IssuedCertificate> {
     let mut data = held.data();
-    Issued::read(|name| data.remove(name).and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(())).ok()
+    IssuedCertificate::read(|name| {
+        data.remove(name).and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(())
+    })
+    .ok()
 }

@@ -7,21 +7,21 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetStatus, FleetWriter};
-use portcullis_fleet::bootstrap::{Bootstrap, Certified, Discovery, MetricSink, Metrics};
+use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
 use portcullis_fleet::cluster::{
-    self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, Program, STATE_FOLDER, Supply,
+    self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, PodInputs, Program, STATE_FOLDER,
 };
 use portcullis_fleet::{host, identity};
 use portcullis_store::{Change, ChangeSet, Report, ReportKey};
 use portcullis_xds::Settings;
 use tokio::sync::watch;
 
-use super::certificates::{Certificates, Wanted};
-use super::server_tls::Trust;
-use super::{FleetConfig, Translation};
+use super::certificates::{Certificates, DesiredSecrets};
+use super::server_tls::TlsReceiver;
+use super::{FleetConfig, FleetEngine};
 use crate::cluster::gateways::is_accepted;
 use crate::envoy::metric_sinks;
-use crate::reconciler::Control;
+use crate::reconciler::Reconciler;
 
 /// The kinds that determine which fleets exist and how they are deployed.
 const FLEETS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
@@ -30,42 +30,42 @@ const COLLECTORS: [Kind; 5] =
     [Kind::Service, Kind::Backend, Kind::ReferenceGrant, Kind::BackendTlsPolicy, Kind::ConfigMap];
 
 /// Keeps the objects of all fleets up to date.
-pub(in crate::cluster) struct Objects {
+pub(in crate::cluster) struct FleetObjects {
     writer: FleetWriter,
-    certificates: watch::Sender<Arc<Wanted>>,
+    certificates: watch::Sender<Arc<DesiredSecrets>>,
     controllers: Vec<Arc<str>>,
     namespace: String,
-    supplies: Supplies,
+    pod_settings: PodSettings,
     /// Whether any EnvoyProxy configures a metric sink.
     sends_metrics: Cell<bool>,
 }
 
 /// The pod settings that all fleets share.
-struct Supplies {
-    engine: Translation,
+struct PodSettings {
+    engine: FleetEngine,
     image: String,
     own_image: String,
     host: String,
     port: u16,
     /// Extra arguments for native proxies.
-    told_on: Vec<String>,
+    proxy_args: Vec<String>,
     /// The xDS settings for Envoys.
     settings: Settings,
 }
 
-impl Objects {
+impl FleetObjects {
     pub(super) fn start(
         config: &FleetConfig,
         controllers: Vec<Arc<str>>,
         client: Client,
         leading: watch::Receiver<bool>,
-        trust: Trust,
+        trust: TlsReceiver,
     ) -> Self {
         let certificates = Certificates::start(client.clone(), trust, leading.clone());
         let controller = controllers.first().cloned().unwrap_or_default();
         let writer = FleetWriter::start(client, controller, leading);
-        let (namespace, supplies) = (config.ca_secret.namespace.clone(), Supplies::new(config));
-        Self { writer, certificates, controllers, namespace, supplies, sends_metrics: Cell::new(false) }
+        let (namespace, pod_settings) = (config.ca_secret.namespace.clone(), PodSettings::new(config));
+        Self { writer, certificates, controllers, namespace, pod_settings, sends_metrics: Cell::new(false) }
     }
 
     /// Whether the changes can affect any fleet's objects.
@@ -77,31 +77,32 @@ impl Objects {
     }
 
     /// Recomputes the desired objects.
-    pub(in crate::cluster) fn update(&self, control: &Control) {
-        let accepted = |set: &ObjectKey| is_accepted(control, set);
+    pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
+        let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
         self.sends_metrics.set(false);
         let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
         let governed = |gateway: &ObjectKey| {
-            let governance = control.governance(gateway)?;
+            let governance = reconciler.governance(gateway)?;
             if governance.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
                 self.sends_metrics.set(true);
             }
-            let told = metric_sinks::of(&governance.metric_collectors, &self.supplies.settings);
-            sinks.borrow_mut().insert(governance.fleet.clone(), told);
+            let configured = metric_sinks::of(&governance.metric_collectors, &self.pod_settings.settings);
+            sinks.borrow_mut().insert(governance.fleet.clone(), configured);
             let settings =
                 governance.settings.map_or_else(EffectiveEnvoyProxy::Unusable, EffectiveEnvoyProxy::By);
             Some((governance.fleet, settings))
         };
         let fleets = portcullis_cluster::FleetInputs {
-            store: control.store(),
+            store: reconciler.store(),
             controllers: &self.controllers,
             accepted: &accepted,
             governed: &governed,
             namespace: &self.namespace,
         };
-        let wanted = RefCell::new(Wanted::new());
+        let wanted = RefCell::new(DesiredSecrets::new());
         let demands = fleets.desired(&|fleet| {
-            let supply = self.supplies.of(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
+            let supply =
+                self.pod_settings.of(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
             wanted.borrow_mut().insert(identity::name(&fleet.owner), fleet.metadata(&supply.certificates));
             supply
         });
@@ -117,7 +118,7 @@ impl Objects {
     }
 
     /// The next observed fleet status.
-    pub(in crate::cluster) async fn news(&mut self) -> FleetStatus {
+    pub(in crate::cluster) async fn status(&mut self) -> FleetStatus {
         self.writer.next_status().await
     }
 }
@@ -128,14 +129,16 @@ fn sends_metrics(settings: &EnvoyProxySpec) -> bool {
 }
 
 /// A fleet's addresses, as a store change.
-pub(super) fn reached(news: &FleetStatus) -> Change {
-    match &news.addresses {
-        Some(addresses) => Change::Report(Report::FleetAddresses(news.fleet.clone(), Arc::clone(addresses))),
-        None => Change::Retract(ReportKey::FleetAddresses(news.fleet.clone())),
+pub(super) fn addresses_change(status: &FleetStatus) -> Change {
+    match &status.addresses {
+        Some(addresses) => {
+            Change::Report(Report::FleetAddresses(status.fleet.clone(), Arc::clone(addresses)))
+        }
+        None => Change::Retract(ReportKey::FleetAddresses(status.fleet.clone())),
     }
 }
 
-impl Supplies {
+impl PodSettings {
     fn new(config: &FleetConfig) -> Self {
         let (host, port) = config.advertised.clone();
         Self {
@@ -144,17 +147,17 @@ impl Supplies {
             own_image: config.image.clone(),
             host,
             port,
-            told_on: config.proxy_args.clone(),
+            proxy_args: config.proxy_args.clone(),
             settings: config.engine.settings(),
         }
     }
 
-    fn of(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> Supply {
+    fn of(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> PodInputs {
         let program = match self.engine {
-            Translation::Envoy(_) => Program::Envoy(self.envoy(fleet, sinks)),
-            Translation::Native => Program::Native(self.native(fleet)),
+            FleetEngine::Envoy(_) => Program::Envoy(self.envoy(fleet, sinks)),
+            FleetEngine::Native => Program::Native(self.native(fleet)),
         };
-        Supply { program, certificates: format!("{}-xds", fleet.name()) }
+        PodInputs { program, certificates: format!("{}-xds", fleet.name()) }
     }
 
     fn native(&self, fleet: &Fleet) -> cluster::Native {
@@ -162,22 +165,23 @@ impl Supplies {
             true => format!("[{}]", self.host),
             false => self.host.clone(),
         };
-        let said = [
+        let options = [
             ("--controller", format!("{host}:{}", self.port)),
             ("--certificates", CERTIFICATES.to_owned()),
             ("--node-id", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned()),
             ("--cluster", identity::name(&fleet.owner)),
             ("--state-dir", STATE_FOLDER.to_owned()),
-            ("--admin", format!("0.0.0.0:{}", fleet.observed_port())),
+            ("--admin", format!("0.0.0.0:{}", fleet.metrics_port())),
             ("--node", "$(NODE_NAME)".to_owned()),
         ];
-        let said = said.into_iter().map(|(name, value)| format!("{name}={value}"));
-        let arguments = std::iter::once("proxy".to_owned()).chain(said).chain(self.told_on.iter().cloned());
+        let options = options.into_iter().map(|(name, value)| format!("{name}={value}"));
+        let arguments =
+            std::iter::once("proxy".to_owned()).chain(options).chain(self.proxy_args.iter().cloned());
         cluster::Native { image: self.own_image.clone(), arguments: arguments.collect() }
     }
 
     fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
-        let certified = Certified {
+        let certified = RemoteDiscovery {
             host: self.host.clone(),
             port: self.port,
             certificates: CERTIFICATES.into(),
@@ -190,7 +194,7 @@ impl Supplies {
             admin: ADMIN_SOCKET.into(),
             discovery: Discovery::Certified(certified),
             max_connections: host::MAX_CONNECTIONS,
-            observed_at: Some(([0, 0, 0, 0], fleet.observed_port()).into()),
+            observed_at: Some(([0, 0, 0, 0], fleet.metrics_port()).into()),
             metrics: Metrics { sinks, ..Metrics::of(fleet.settings.as_deref()) },
             runtime: serde_json::Map::new(),
         };

@@ -8,7 +8,7 @@ use portcullis_xds::{RuleOverLimit, Settings, Snapshot, Translator, rules_over_l
 
 /// The proxy that fleets run.
 #[derive(Clone, Debug)]
-pub enum Translation {
+pub enum FleetEngine {
     /// Envoy, with these xDS settings.
     Envoy(Settings),
     /// The native proxy, which receives the model itself.
@@ -16,12 +16,12 @@ pub enum Translation {
 }
 
 /// The translator of one fleet.
-pub(super) enum Translating {
+pub(super) enum FleetTranslator {
     Envoy(Box<Translator>),
     Native(Box<NativeTranslator>),
 }
 
-impl Translation {
+impl FleetEngine {
     /// The xDS settings for Envoys.
     pub(super) fn settings(&self) -> Settings {
         match self {
@@ -31,15 +31,15 @@ impl Translation {
     }
 
     /// Creates the translator for a new fleet.
-    pub(super) fn begin(&self) -> Translating {
+    pub(super) fn begin(&self) -> FleetTranslator {
         match self {
-            Self::Envoy(settings) => Translating::Envoy(Box::new(Translator::new(settings.clone()))),
-            Self::Native => Translating::Native(Box::new(NativeTranslator::new())),
+            Self::Envoy(settings) => FleetTranslator::Envoy(Box::new(Translator::new(settings.clone()))),
+            Self::Native => FleetTranslator::Native(Box::new(NativeTranslator::new())),
         }
     }
 }
 
-impl Translating {
+impl FleetTranslator {
     /// The rules of a model that exceed the engine's limits.
     pub(super) fn over_limit(&self, model: &Model) -> Vec<RuleOverLimit> {
         match self {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// The objects for which the proxy has not reported yet.
 #[derive(Debug, Default)]
-pub(super) struct Unsure {
+pub(super) struct Deferred {
     waits: BTreeMap<ObjectKey, Wait>,
 }
 
@@ -18,16 +18,16 @@ struct Wait {
     is_over: bool,
 }
 
-impl Unsure {
+impl Deferred {
     /// Whether to defer an object's status now. `until` is the deadline if this starts a new deferral.
-    pub(super) fn keeps_back(&mut self, object: &ObjectKey, now: Instant, until: Instant) -> bool {
+    pub(super) fn defers(&mut self, object: &ObjectKey, now: Instant, until: Instant) -> bool {
         let wait = self.waits.entry(object.clone()).or_insert(Wait { until, is_over: false });
         wait.is_over |= wait.until <= now;
         !wait.is_over
     }
 
     /// Ends an object's deferral, because the proxy has reported.
-    pub(super) fn settle(&mut self, object: &ObjectKey) {
+    pub(super) fn finish(&mut self, object: &ObjectKey) {
         self.waits.remove(object);
     }
 
@@ -58,18 +58,22 @@ mod tests {
     /// A deadline that passes while the loop is busy is found later, so no status is deferred forever.
     #[test]
     fn an_expired_deferral_stays_overdue_until_it_is_handled() {
-        let (mut unsure, start) = (Unsure::default(), Instant::now());
+        let (mut deferred, start) = (Deferred::default(), Instant::now());
         let [soon, late] = [1, 2].map(|seconds| start + Duration::from_secs(seconds));
-        assert!(unsure.keeps_back(&key("a"), start, soon));
-        assert!(unsure.keeps_back(&key("b"), start, late));
-        assert_eq!((unsure.next(), unsure.overdue(start)), (Some(soon), BTreeSet::new()));
-        assert_eq!((unsure.next(), unsure.overdue(soon)), (Some(soon), BTreeSet::from([key("a")])));
-        assert_eq!(unsure.overdue(late), BTreeSet::from([key("a"), key("b")]), "it was not looked at before");
+        assert!(deferred.defers(&key("a"), start, soon));
+        assert!(deferred.defers(&key("b"), start, late));
+        assert_eq!((deferred.next(), deferred.overdue(start)), (Some(soon), BTreeSet::new()));
+        assert_eq!((deferred.next(), deferred.overdue(soon)), (Some(soon), BTreeSet::from([key("a")])));
+        assert_eq!(
+            deferred.overdue(late),
+            BTreeSet::from([key("a"), key("b")]),
+            "it was not looked at before"
+        );
 
-        assert!(!unsure.keeps_back(&key("a"), late, late + Duration::from_secs(1)));
-        assert_eq!((unsure.next(), unsure.overdue(late)), (Some(late), BTreeSet::from([key("b")])));
-        unsure.settle(&key("b"));
-        assert_eq!((unsure.next(), unsure.overdue(late)), (None, BTreeSet::new()));
-        assert!(unsure.keeps_back(&key("b"), late, late + Duration::from_secs(1)), "it waits anew");
+        assert!(!deferred.defers(&key("a"), late, late + Duration::from_secs(1)));
+        assert_eq!((deferred.next(), deferred.overdue(late)), (Some(late), BTreeSet::from([key("b")])));
+        deferred.finish(&key("b"));
+        assert_eq!((deferred.next(), deferred.overdue(late)), (None, BTreeSet::new()));
+        assert!(deferred.defers(&key("b"), late, late + Duration::from_secs(1)), "it waits anew");
     }
 }

@@ -25,12 +25,12 @@ fn slice(of: &str, addresses: &[&str]) -> Change {
 }
 
 /// Applies changes and syncs the echo backends. Returns the names of the Services that have one.
-async fn after(store: &mut Store, stand_ins: &mut StandIns, changes: Vec<Change>) -> Vec<String> {
+async fn after(store: &mut Store, echo_backends: &mut EchoBackends, changes: Vec<Change>) -> Vec<String> {
     let set = store.apply(changes);
-    assert!(StandIns::concerns(&set));
-    let adjusted = stand_ins.adjust(store).await.unwrap();
+    assert!(EchoBackends::is_affected_by(&set));
+    let adjusted = echo_backends.sync(store).await.unwrap();
     store.apply(adjusted);
-    let slices = store.list(Kind::EndpointSlice).filter(|slice| StandIns::owns(slice));
+    let slices = store.list(Kind::EndpointSlice).filter(|slice| EchoBackends::owns(slice));
     slices.map(|slice| label(slice, SERVICE_NAME).unwrap().to_owned()).collect()
 }
 
@@ -38,14 +38,14 @@ async fn after(store: &mut Store, stand_ins: &mut StandIns, changes: Vec<Change>
 fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
-        let mut stand_ins = StandIns::on(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
+        let mut echo_backends = EchoBackends::on(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
         let cart = service("cart", &json!({"ports": [{"port": 80}]}));
-        assert_eq!(after(&mut store, &mut stand_ins, vec![cart, slice("cart", &[])]).await, ["cart"]);
-        assert_eq!(after(&mut store, &mut stand_ins, vec![slice("cart", &["192.0.2.1"])]).await, [""; 0]);
-        assert_eq!(stand_ins.count(), 0);
-        assert_eq!(after(&mut store, &mut stand_ins, vec![slice("cart", &[])]).await, ["cart"]);
+        assert_eq!(after(&mut store, &mut echo_backends, vec![cart, slice("cart", &[])]).await, ["cart"]);
+        assert_eq!(after(&mut store, &mut echo_backends, vec![slice("cart", &["192.0.2.1"])]).await, [""; 0]);
+        assert_eq!(echo_backends.count(), 0);
+        assert_eq!(after(&mut store, &mut echo_backends, vec![slice("cart", &[])]).await, ["cart"]);
         let gone = Change::Remove(ObjectKey::new(Kind::Service, "shop", "cart"));
-        assert_eq!(after(&mut store, &mut stand_ins, vec![gone]).await, [""; 0]);
+        assert_eq!(after(&mut store, &mut echo_backends, vec![gone]).await, [""; 0]);
     });
 }
 
@@ -53,14 +53,14 @@ fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
 fn each_port_gets_a_server_and_external_name_services_get_none() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
-        let mut stand_ins = StandIns::on(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+        let mut echo_backends = EchoBackends::on(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
         let ports = json!({"ports": [
             {"name": "web", "port": 80}, {"name": "admin", "port": 81},
             {"name": "dns", "port": 53, "protocol": "UDP"}, {"name": "none", "port": 5, "protocol": "SCTP"},
         ]});
         let external = json!({"type": "ExternalName", "externalName": "a.test", "ports": [{"port": 80}]});
         let changes = vec![service("cart", &ports), service("other", &external)];
-        assert_eq!(after(&mut store, &mut stand_ins, changes).await, ["cart"]);
+        assert_eq!(after(&mut store, &mut echo_backends, changes).await, ["cart"]);
         let key = ObjectKey::new(Kind::Service, "shop", "cart");
         let Some(Object::EndpointSlice(slice)) = store.get(&slice_key(&key)) else { panic!("no slice") };
         let named: Vec<_> = slice.ports.iter().flatten().map(|port| port.name.as_deref()).collect();
@@ -68,6 +68,6 @@ fn each_port_gets_a_server_and_external_name_services_get_none() {
         let addresses: Vec<_> =
             slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses).collect();
         assert_eq!(addresses, ["127.0.0.1"], "it listens everywhere and is found here");
-        assert_eq!(stand_ins.count(), 3);
+        assert_eq!(echo_backends.count(), 3);
     });
 }

@@ -22,14 +22,14 @@ impl io::Write for Lines {
 }
 
 /// The lines that `log_change` logs.
-fn logged(tell: impl FnOnce(&mut News)) -> Vec<String> {
+fn logged(log_change: impl FnOnce(&mut ChangeLog)) -> Vec<String> {
     let lines = Lines::default();
     let writer = lines.clone();
     let log = tracing_subscriber::fmt().with_ansi(false).without_time().with_target(false);
     tracing::subscriber::with_default(log.with_writer(move || writer.clone()).finish(), || {
-        let mut news = News::default();
-        tell(&mut news);
-        news.end();
+        let mut change_log = ChangeLog::default();
+        log_change(&mut change_log);
+        change_log.end();
     });
     let text = String::from_utf8(lines.0.lock().unwrap().clone()).unwrap();
     text.lines().map(|line| line.trim().to_owned()).collect()
@@ -39,8 +39,8 @@ fn route(name: &str) -> ObjectKey {
     ObjectKey::new(Kind::HttpRoute, "default", name)
 }
 
-fn flip(part: &str, status: &str, reason: &str, message: &str) -> Flip {
-    Flip {
+fn transition(part: &str, status: &str, reason: &str, message: &str) -> Transition {
+    Transition {
         object: ObjectKey::new(Kind::Gateway, "default", "web"),
         part: part.to_owned(),
         condition: "Programmed".to_owned(),
@@ -53,41 +53,41 @@ fn flip(part: &str, status: &str, reason: &str, message: &str) -> Flip {
 
 #[test]
 fn lines_beyond_the_cap_are_only_counted() {
-    let lines = logged(|news| {
+    let lines = logged(|change_log| {
         for number in 0..3000 {
             let finding = Diagnostic::new(&PARENT, FieldPath::ROOT, "parent Gateway x does not exist");
-            news.finding(&route(&format!("r{number}")), &finding);
+            change_log.finding(&route(&format!("r{number}")), &finding);
         }
     });
     assert_eq!(lines.len(), 11);
     assert_eq!(lines[0], "WARN parent Gateway x does not exist object=HTTPRoute/default/r0 code=\"PC0404\"");
-    assert_eq!(lines[10], "WARN PC0404: and 2990 more; `portcullis check` lists all");
+    assert_eq!(lines[10], "WARN PC0404: and 2990 more; `portcullis check` lists them all");
 }
 
 #[test]
 fn a_resolved_diagnostic_is_logged() {
     let finding = Diagnostic::new(&PARENT, FieldPath::ROOT, "parent Gateway x does not exist");
     assert_eq!(
-        logged(|news| news.recovery(&route("r"), &finding)),
-        ["INFO no longer: parent Gateway x does not exist object=HTTPRoute/default/r code=\"PC0404\""]
+        logged(|change_log| change_log.recovery(&route("r"), &finding)),
+        ["INFO resolved: parent Gateway x does not exist object=HTTPRoute/default/r code=\"PC0404\""]
     );
 }
 
 /// A port that cannot be bound is one cause, however many conditions it changes.
 #[test]
 fn known_messages_and_summary_conditions_are_not_logged() {
-    let flips = [
-        flip("http", "False", "PortUnavailable", "cannot listen on 0.0.0.0:80: in use"),
-        flip("https", "False", "InvalidCertificateRef", "Secret default/cert does not exist"),
-        flip("", "False", "Invalid", "no listener of the Gateway can be served"),
+    let transitions = [
+        transition("http", "False", "PortUnavailable", "cannot listen on 0.0.0.0:80: in use"),
+        transition("https", "False", "InvalidCertificateRef", "Secret default/cert does not exist"),
+        transition("", "False", "Invalid", "no listener of the Gateway can be served"),
     ];
     assert_eq!(
-        logged(|news| news.flips(&flips, &["cannot listen on 0.0.0.0:80: in use"])),
+        logged(|change_log| change_log.transitions(&transitions, &["cannot listen on 0.0.0.0:80: in use"])),
         ["WARN Programmed=False/InvalidCertificateRef: Secret default/cert does not exist \
              object=Gateway/default/web part=\"https\""]
     );
     assert_eq!(
-        logged(|news| news.flips(&flips[2..], &[])),
+        logged(|change_log| change_log.transitions(&transitions[2..], &[])),
         [
             "WARN Programmed=False/Invalid: no listener of the Gateway can be served object=Gateway/default/web"
         ]

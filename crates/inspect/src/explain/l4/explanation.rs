@@ -3,14 +3,16 @@
 use portcullis_model::Listener;
 use serde::Serialize;
 
-use super::Question;
-use crate::explain::explanation::{EndpointView, ListenerView, Object, Outcome, Refused, Rival, Tls};
+use super::ConnectionQuery;
+use crate::explain::explanation::{
+    EndpointView, ListenerView, LosingListener, Object, Outcome, Rejection, Tls,
+};
 use crate::offline::UnservedRoute;
 
 /// What happens to a connection or datagram, and why. Fields that do not apply are omitted.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(in crate::explain) struct Answer {
+pub(in crate::explain) struct Explanation {
     pub(super) outcome: Outcome,
     /// If nothing is forwarded: the reason code, as in access logs and metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -18,7 +20,7 @@ pub(in crate::explain) struct Answer {
     /// The reason as a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message: Option<String>,
-    pub(super) connection: Asked,
+    pub(super) connection: ConnectionView,
     /// The address and port of the listeners, without the port offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) address: Option<String>,
@@ -31,7 +33,7 @@ pub(in crate::explain) struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) listener: Option<ListenerView>,
     /// The port's other listeners that match the SNI, and why they lost.
-    pub(super) rival_listeners: Vec<Rival>,
+    pub(super) rival_listeners: Vec<LosingListener>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) route: Option<Object>,
     pub(super) backends: Vec<BackendView>,
@@ -45,7 +47,7 @@ pub(in crate::explain) struct Answer {
 
 /// The connection or datagram.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Asked {
+pub(super) struct ConnectionView {
     pub(super) scheme: &'static str,
     pub(super) host: String,
     pub(super) port: u16,
@@ -84,16 +86,16 @@ pub(super) struct Loser {
     pub(super) detail: String,
 }
 
-impl Answer {
-    pub(super) fn to(question: &Question) -> Answer {
-        Answer {
+impl Explanation {
+    pub(super) fn to(query: &ConnectionQuery) -> Explanation {
+        Explanation {
             outcome: Outcome::Reject,
             reason: None,
             message: None,
-            connection: Asked {
-                scheme: question.scheme.name(),
-                host: question.host.clone(),
-                port: question.port,
+            connection: ConnectionView {
+                scheme: query.scheme.name(),
+                host: query.host.clone(),
+                port: query.port,
             },
             address: None,
             tls_mode: None,
@@ -115,13 +117,13 @@ impl Answer {
         self.backends.iter_mut().map(|one| (&one.object, one.port, &mut *one.endpoints))
     }
 
-    pub(super) fn refuse(&mut self, refused: &Refused) {
+    pub(super) fn reject(&mut self, rejection: &Rejection) {
         self.outcome = Outcome::Reject;
-        self.reason = Some(refused.reason.as_str());
-        self.message = Some(refused.message.clone());
+        self.reason = Some(rejection.reason.as_str());
+        self.message = Some(rejection.message.clone());
     }
 
-    pub(super) fn meet_listener(&mut self, listener: &Listener) {
+    pub(super) fn set_listener(&mut self, listener: &Listener) {
         self.gateway = Some(Object::of(&listener.id.gateway));
         self.listener = Some(ListenerView::of(listener));
     }

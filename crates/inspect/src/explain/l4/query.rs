@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portcullis_model::{Locality, Transport};
 use portcullis_routing::Authority;
 
-use crate::explain::query::QuestionError;
+use crate::explain::query::QueryError;
 
 /// What the client sends first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Scheme {
 
 /// A TCP or TLS connection, or a UDP datagram, as a client would start it.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct ConnectionQuery {
     pub(super) scheme: Scheme,
     /// The host that the client connects to, and its SNI; in canonical form.
     pub(in crate::explain) host: String,
@@ -61,26 +61,26 @@ pub struct Question {
     pub(super) locality: Locality,
 }
 
-impl Question {
+impl ConnectionQuery {
     /// Parses `tls://HOST[:PORT]`, `tcp://HOST:PORT` or `udp://HOST:PORT`. Returns `None` for other schemes.
-    pub fn parse(url: &str) -> Option<Result<Question, QuestionError>> {
+    pub fn parse(url: &str) -> Option<Result<ConnectionQuery, QueryError>> {
         let (scheme, rest) = url.split_once("://")?;
-        Some(Question::new(Scheme::parse(scheme)?, rest.strip_suffix('/').unwrap_or(rest)))
+        Some(ConnectionQuery::new(Scheme::parse(scheme)?, rest.strip_suffix('/').unwrap_or(rest)))
     }
 
-    fn new(scheme: Scheme, authority: &str) -> Result<Question, QuestionError> {
-        let host = |message: &str| QuestionError::Host(message.to_owned());
+    fn new(scheme: Scheme, authority: &str) -> Result<ConnectionQuery, QueryError> {
+        let host = |message: &str| QueryError::Host(message.to_owned());
         if authority.contains(['/', '?', '#', '@']) {
-            return Err(host("a connection has no more than a host and a port"));
+            return Err(host("a connection has only a host and a port"));
         }
-        let server = Authority::parse(authority).map_err(|error| QuestionError::Host(error.to_string()))?;
+        let server = Authority::parse(authority).map_err(|error| QueryError::Host(error.to_string()))?;
         if server.host.is_empty() {
             return Err(host("it is missing"));
         }
         let port = server.port.or((scheme == Scheme::Tls).then_some(443));
-        Ok(Question {
+        Ok(ConnectionQuery {
             scheme,
-            port: port.ok_or_else(|| host("no port is usual there; write HOST:PORT"))?,
+            port: port.ok_or_else(|| host("this scheme has no default port; write HOST:PORT"))?,
             host: server.host.into_owned(),
             port_offset: 0,
             locality: Locality::default(),
@@ -89,8 +89,8 @@ impl Question {
 
     /// Sets the proxy's port offset and locality.
     #[must_use]
-    pub fn at(self, port_offset: u16, locality: Locality) -> Question {
-        Question { port_offset, locality, ..self }
+    pub fn at(self, port_offset: u16, locality: Locality) -> ConnectionQuery {
+        ConnectionQuery { port_offset, locality, ..self }
     }
 
     /// `TCP` or `UDP`.

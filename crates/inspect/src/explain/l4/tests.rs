@@ -7,8 +7,8 @@ use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};
 
-use super::{Question, explain, text};
-use crate::explain::query::QuestionError;
+use super::{ConnectionQuery, explain, text};
+use crate::explain::query::QueryError;
 use crate::render::Paint;
 
 /// A TLS, a TCP, a UDP and an HTTP port.
@@ -79,16 +79,16 @@ fn model() -> Model {
 }
 
 fn ask(url: &str) -> (Value, String) {
-    let question = Question::parse(url).unwrap().unwrap().at(0, Locality::default());
-    let answer = explain(&model(), &question);
-    (serde_json::to_value(&answer).unwrap(), text(&answer, Paint::PLAIN))
+    let query = ConnectionQuery::parse(url).unwrap().unwrap().at(0, Locality::default());
+    let explanation = explain(&model(), &query);
+    (serde_json::to_value(&explanation).unwrap(), text(&explanation, Paint::PLAIN))
 }
 
 /// Outcome, reason, listener and route.
 fn met(url: &str) -> [String; 4] {
-    let (answer, _) = ask(url);
+    let (explanation, _) = ask(url);
     ["/outcome", "/reason", "/listener/name", "/route/name"]
-        .map(|place| answer.pointer(place).and_then(Value::as_str).unwrap_or("-").to_owned())
+        .map(|place| explanation.pointer(place).and_then(Value::as_str).unwrap_or("-").to_owned())
 }
 
 #[test]
@@ -107,31 +107,31 @@ fn without_sni_the_oldest_route_wins() {
     assert_eq!(met("udp://dns.test:53"), ["forward", "-", "udp", "names"]);
     assert_eq!(met("tcp://db.test:53"), ["reject", "no_listener", "-", "-"]);
     assert_eq!(met("tcp://db.test:80"), ["reject", "no_listener", "-", "-"]);
-    let (answer, said) = ask("tcp://db.test:5432");
+    let (explanation, summary) = ask("tcp://db.test:5432");
     let shares: Vec<_> =
-        (0..2).map(|index| answer.pointer(&format!("/backends/{index}/share")).unwrap()).collect();
+        (0..2).map(|index| explanation.pointer(&format!("/backends/{index}/share")).unwrap()).collect();
     assert_eq!(shares, [&json!(75.0), &json!(25.0)]);
     assert_eq!(
-        said,
+        summary,
         "tcp://db.test:5432
-answer     passed on to an endpoint as it is
+result     forwarded unchanged to an endpoint
 listener   tcp of Gateway default/gw (TCP, port 5432, every host)
 route      TCPRoute default/old
 backends   75% Service default/a:1
              192.0.2.1:7 ready
            25% Service default/nowhere:1
-             nothing (backend_invalid): Service default/nowhere does not exist
-not taken  TCPRoute default/young: it is younger, or comes later by its name, and one route serves alone
+             not forwarded (backend_invalid): Service default/nowhere does not exist
+not chosen TCPRoute default/young: only one route can serve, and this one is newer or sorts later by name
 "
     );
 }
 
 #[test]
 fn invalid_urls_are_rejected() {
-    let refused = |url: &str| Question::parse(url).unwrap().unwrap_err();
+    let rejection = |url: &str| ConnectionQuery::parse(url).unwrap().unwrap_err();
     for url in ["tls://", "tcp://a", "udp://a/x:1", "tls://u@a"] {
-        assert!(matches!(refused(url), QuestionError::Host(_)), "{url}");
+        assert!(matches!(rejection(url), QueryError::Host(_)), "{url}");
     }
-    assert!(Question::parse("http://a").is_none());
-    assert!(Question::parse("a:1").is_none());
+    assert!(ConnectionQuery::parse("http://a").is_none());
+    assert!(ConnectionQuery::parse("a:1").is_none());
 }

@@ -9,7 +9,7 @@ use crate::cli::Cli;
 pub(super) fn page() -> String {
     let mut page = String::from(
         "# Commands\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
-         Exit codes: 0 done, 1 refused or failed, 2 a command line that makes no sense. Colours appear on a terminal\n\
+         Exit codes: 0 success, 1 invalid input or a failure, 2 usage error. Output is coloured on a terminal\n\
          only, and not with `NO_COLOR`.\n",
     );
     let mut cli = Cli::command();

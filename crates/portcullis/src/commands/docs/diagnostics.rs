@@ -8,20 +8,20 @@ use portcullis_inspect::rules;
 /// The title of each group of codes, by its first two digits.
 const GROUPS: [(&str, &str); 8] = [
     ("PC01", "Files and YAML"),
-    ("PC02", "Admission: what an API server would refuse"),
+    ("PC02", "Admission: what an API server would reject"),
     ("PC03", "Classes, Gateways, listeners, ListenerSets"),
     ("PC04", "Routes"),
     ("PC05", "Backends and grants"),
     ("PC06", "TLS"),
-    ("PC07", "Lint: legal, and probably a mistake"),
+    ("PC07", "Lint: valid, but probably a mistake"),
     ("PC08", "Engines"),
 ];
 
 pub(super) fn page() -> String {
     let mut page = String::from(
         "# Diagnostics\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
-         What `portcullis check`, the log and the messages of conditions can say. Codes are stable. An **error** refuses\n\
-         something or keeps it from being served, a **warning** has no effect or will surprise, **info** needs no change.\n",
+         These diagnostics appear in `portcullis check`, the log and condition messages. Codes are stable. An **error** rejects\n\
+         something or keeps it from being served, a **warning** marks something that has no effect or may surprise you, and **info** needs no action.\n",
     );
     let rules = rules::all();
     for (prefix, title) in GROUPS {

@@ -13,8 +13,8 @@ pub(super) fn page() -> String {
     let mut page = String::from(
         "# Limits and timeouts\n\n<!-- Generated from the source by `cargo xtask docs`. -->\n\n\
          `portcullis run --limit NAME=VALUE` sets each of these, as in `--limit head-timeout=5s`. Times are written\n\
-         `500ms`, `10s`, `2m`; sizes in bytes, or with `Ki`, `Mi`, `Gi`. Every refusal is counted by its reason in\n\
-         `/metrics`.\n\n| limit | default | what it bounds, and why by this much |\n|---|---|---|\n",
+         `500ms`, `10s`, `2m`; sizes in bytes, or with `Ki`, `Mi`, `Gi`. Every rejection is counted by reason in\n\
+         `/metrics`.\n\n| limit | default | meaning, and reason for the default |\n|---|---|---|\n",
     );
     for limit in Limits::table() {
         let range = limit.range.map_or_else(String::new, |(least, most)| format!(" From {least} to {most}."));
@@ -39,8 +39,8 @@ fn paths() -> String {
 fn output() -> String {
     let bytes = |bytes| value(LimitValue::Bytes(bytes));
     format!(
-        "\n## The log and statuses\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
-         | {} | Lines that wait to be written to the process's log; more are lost, and counted. |\n\
+        "\n## The log and statuses\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
+         | {} | The queue of the process log. Further lines are dropped and counted. |\n\
          | {} | The wait for queued lines at shutdown: once for the access logs, once for the log. |\n\
          | {} | A condition's message, as in the Kubernetes API. A longer one ends in `... (truncated)`. |\n\
          | {} | All messages of one object's status, so that the object fits into etcd. The longest are truncated first. |\n",
@@ -54,10 +54,10 @@ fn output() -> String {
 /// The fixed limits that apply only to Envoy.
 fn envoy() -> String {
     format!(
-        "\n## With Envoy\n\nThese are fixed.\n\n| limit | what it bounds |\n|---|---|\n\
+        "\n## With Envoy\n\nThese are fixed.\n\n| limit | meaning |\n|---|---|\n\
          | {} | Matches that one listener repeats for [regular expressions that need a list](../tasks/envoy.md#size-of-the-configuration). \
-         Past it those are answered with 500 (PC0801). |\n\
-         | {} | Lines of a local Envoy that wait for one pipe, FIFO or device; more are lost, and that is logged. |\n",
+         Beyond it, those matches respond with 500 (PC0801). |\n\
+         | {} | The queue of a local Envoy's log lines for one pipe, FIFO or device. Further lines are dropped, which is logged. |\n",
         portcullis_xds::LIST_COPIES,
         value(LimitValue::Bytes(portcullis_controller::ENVOY_LOG_QUEUE_BYTES)),
     )

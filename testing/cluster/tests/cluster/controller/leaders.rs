@@ -23,7 +23,7 @@ async fn the_standby_takes_over_from_a_leader_killed_while_writing() {
     // On one machine the standby cannot bind the leader's ports, and retries until it can.
     fixture.start_standby(STANDBY);
     wait_for_async("the standby has read the cluster", async || {
-        fixture.log(STANDBY).contains("the cluster is read").then_some(())
+        fixture.log(STANDBY).contains("initial cluster sync complete").then_some(())
     })
     .await;
 

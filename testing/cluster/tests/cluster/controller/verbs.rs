@@ -69,7 +69,7 @@ async fn every_permission_is_used_and_reported_when_missing() {
         fixture.start_controller();
         if !["watch", "list"].contains(&verb) {
             says(&fixture, before, "became the leader").await;
-            says(&fixture, before, "the cluster is read").await;
+            says(&fixture, before, "initial cluster sync complete").await;
         }
         exercise_permissions(&fixture, verb).await;
         warns_of(&fixture, before, &missed).await;

@@ -151,6 +151,6 @@ fn json_logs_on_the_standard_streams_are_only_json() {
             assert!(serde_json::from_str::<Value>(line).is_ok_and(|it| it.is_object()), "{line}");
         }
         assert_eq!(stdout.lines().count(), 1, "{stdout}");
-        assert!(stderr.contains("Serves, among others"), "{stderr}");
+        assert!(stderr.contains("Serving. Try:"), "{stderr}");
     }
 }

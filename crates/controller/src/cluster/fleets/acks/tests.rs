@@ -22,7 +22,7 @@ fn node(id: &str) -> Arc<Node> {
 }
 
 struct Rig {
-    heard: Heard,
+    acks: FleetAckState,
     now: Instant,
 }
 
@@ -30,43 +30,49 @@ impl Rig {
     fn publish(&mut self, generation: Generation, flavour: &str) -> Vec<String> {
         let owner = ObjectKey::new(Kind::Gateway, "edge", "web");
         let snapshot = snapshot(flavour);
-        told(&self.heard.publish((&"edge/web".into(), &owner), (generation, &snapshot), self.now))
+        reported(&self.acks.publish((&"edge/web".into(), &owner), (generation, &snapshot), self.now))
     }
 
-    fn hear(&mut self, event: &Event) -> Vec<String> {
-        told(&self.heard.hear(event, self.now))
+    fn handle_event(&mut self, event: &Event) -> Vec<String> {
+        reported(&self.acks.handle_event(event, self.now))
     }
 
     fn connect(&mut self, id: &str) -> Vec<String> {
-        self.hear(&Event::Connected { node: node(id) })
+        self.handle_event(&Event::Connected { node: node(id) })
     }
 
     fn disconnect(&mut self, id: &str) -> Vec<String> {
-        self.hear(&Event::Disconnected { node: node(id) })
+        self.handle_event(&Event::Disconnected { node: node(id) })
     }
 
     fn apply(&mut self, id: &str, flavour: &str) -> Vec<String> {
         let resources = vec![resource(flavour)];
-        self.hear(&Event::Applied { node: node(id), kind: ResourceType::Listener, resources })
+        self.handle_event(&Event::Applied { node: node(id), kind: ResourceType::Listener, resources })
     }
 
-    fn refuse(&mut self, id: &str, flavour: &str, reason: RefusalReason, words: &str) -> Vec<String> {
-        let (resource, message) = (resource(flavour), words.into());
-        self.hear(&Event::Refused { node: node(id), kind: ResourceType::Listener, resource, reason, message })
+    fn refuse(&mut self, id: &str, flavour: &str, reason: RefusalReason, message: &str) -> Vec<String> {
+        let (resource, message) = (resource(flavour), message.into());
+        self.handle_event(&Event::Refused {
+            node: node(id),
+            kind: ResourceType::Listener,
+            resource,
+            reason,
+            message,
+        })
     }
 
     fn settle(&mut self, id: &str, generation: Generation) -> Vec<String> {
-        self.hear(&Event::Settled { node: node(id), generation })
+        self.handle_event(&Event::Settled { node: node(id), generation })
     }
 }
 
 fn rig() -> Rig {
     let started = Instant::now();
-    Rig { heard: Heard::new(started), now: started + ABSENCE }
+    Rig { acks: FleetAckState::new(started), now: started + RECONNECT_GRACE }
 }
 
-fn told(changes: &[Change]) -> Vec<String> {
-    let words = |change: &Change| match change {
+fn reported(changes: &[Change]) -> Vec<String> {
+    let message = |change: &Change| match change {
         Change::Report(Report::FleetBind(_, _, BindOutcome::Bound)) => "bound".to_owned(),
         Change::Report(Report::FleetBind(_, _, BindOutcome::Failed { failure, message })) => {
             format!("{failure:?}: {message}")
@@ -76,7 +82,7 @@ fn told(changes: &[Change]) -> Vec<String> {
         Change::Retract(ReportKey::FleetAwaits(..)) => "not awaited".to_owned(),
         other => panic!("{other:?}"),
     };
-    changes.iter().map(words).collect()
+    changes.iter().map(message).collect()
 }
 
 const NOTHING: [&str; 0] = [];
@@ -115,8 +121,11 @@ fn a_nack_of_the_first_version_is_reported() {
     rig.connect("two");
     rig.apply("one", "a");
     assert_eq!(rig.refuse("two", "a", RefusalReason::Invalid, "no"), ["Refused: no"]);
-    let words = "cannot bind '0.0.0.0:80': Permission denied";
-    assert_eq!(rig.refuse("two", "a", RefusalReason::CannotBind, words), [format!("NotPermitted: {words}")]);
+    let message = "cannot bind '0.0.0.0:80': Permission denied";
+    assert_eq!(
+        rig.refuse("two", "a", RefusalReason::CannotBind, message),
+        [format!("NotPermitted: {message}")]
+    );
     assert_eq!(rig.apply("two", "a"), ["bound"]);
 }
 
@@ -125,7 +134,7 @@ fn a_nack_of_the_first_version_is_reported() {
 #[test]
 fn a_proxy_that_reconnects_in_time_is_never_absent() {
     let mut rig = rig();
-    rig.now -= ABSENCE;
+    rig.now -= RECONNECT_GRACE;
     assert_eq!(rig.connect("one"), NOTHING);
     assert_eq!(rig.publish(1, "a"), NOTHING);
     assert_eq!(rig.settle("one", 1), ["bound"]);
@@ -133,9 +142,9 @@ fn a_proxy_that_reconnects_in_time_is_never_absent() {
     assert_eq!(rig.connect("one"), NOTHING);
     assert_eq!(rig.disconnect("one"), NOTHING);
     assert_eq!(rig.disconnect("one"), NOTHING);
-    rig.now = rig.heard.next().unwrap();
-    assert_eq!(told(&rig.heard.late(rig.now)), ["not bound", "awaited"]);
-    assert_eq!(rig.heard.next(), None);
+    rig.now = rig.acks.next().unwrap();
+    assert_eq!(reported(&rig.acks.expire(rig.now)), ["not bound", "awaited"]);
+    assert_eq!(rig.acks.next(), None);
 }
 
 /// The Envoys of a withdrawn fleet are still known when it is published again.
@@ -145,7 +154,7 @@ fn a_withdrawn_fleet_can_be_published_again() {
     rig.publish(1, "a");
     rig.connect("one");
     rig.apply("one", "a");
-    assert_eq!(told(&rig.heard.withdraw("edge/web")), ["not bound"]);
+    assert_eq!(reported(&rig.acks.withdraw("edge/web")), ["not bound"]);
     assert_eq!(rig.publish(2, "a"), ["bound"]);
 }
 
@@ -153,14 +162,14 @@ fn a_withdrawn_fleet_can_be_published_again() {
 #[test]
 fn ready_pods_count_as_bound_without_a_connection() {
     let mut rig = rig();
-    let see = |rig: &mut Rig, awaits: Option<&str>| {
-        told(&rig.heard.see("edge/web", awaits.map(Arc::from).as_ref(), rig.now))
+    let observe = |rig: &mut Rig, awaits: Option<&str>| {
+        reported(&rig.acks.observe("edge/web", awaits.map(Arc::from).as_ref(), rig.now))
     };
-    assert_eq!(see(&mut rig, None), NOTHING);
+    assert_eq!(observe(&mut rig, None), NOTHING);
     assert_eq!(rig.publish(1, "a"), ["bound"]);
-    assert_eq!(rig.heard.next(), None);
-    assert_eq!(see(&mut rig, Some("no pod is ready")), ["not bound", "awaited"]);
+    assert_eq!(rig.acks.next(), None);
+    assert_eq!(observe(&mut rig, Some("no pod is ready")), ["not bound", "awaited"]);
     rig.connect("one");
     rig.apply("one", "a");
-    assert_eq!(see(&mut rig, Some("no pod of another revision is ready")), NOTHING);
+    assert_eq!(observe(&mut rig, Some("no pod of another revision is ready")), NOTHING);
 }

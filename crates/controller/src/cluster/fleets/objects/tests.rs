@@ -29,7 +29,7 @@ fn offline(engine: Engine, objects: &str) -> Offline {
 }
 
 fn in_fleets(objects: &str) -> Offline {
-    offline(bootstrap::judging(Engine::envoy_fleets(UpstreamScope::Anywhere)), objects)
+    offline(bootstrap::with_validation(Engine::envoy_fleets(UpstreamScope::Anywhere)), objects)
 }
 
 fn gateway() -> ObjectKey {
@@ -58,27 +58,27 @@ fn fleet_and_local_listeners_have_the_same_telemetry() {
     assert!(fleet["access_log"].to_string().contains("/tmp/connections"), "{fleet}");
     let manager = |listener: &Value| listener["filter_chains"][0]["filters"][0]["typed_config"].clone();
     let (fleet, host) = (manager(&fleet), manager(&host));
-    for (part, said) in [
+    for (part, options) in [
         ("access_log", "envoy.access_loggers.open_telemetry"),
         ("tracing", "http2:Service/default/otel:4317"),
         ("request_id_extension", "pack_trace_reason"),
         ("http_filters", "envoy.filters.http.grpc_stats"),
     ] {
         assert_eq!(fleet[part], host[part]);
-        assert!(fleet[part].to_string().contains(said), "{part}: {fleet:#}");
+        assert!(fleet[part].to_string().contains(options), "{part}: {fleet:#}");
     }
     assert_eq!(clusters, host_clusters);
     assert!(clusters.to_string().contains("per_endpoint_stats"), "{clusters:#}");
 }
 
-fn supplies() -> Supplies {
-    Supplies {
-        engine: Translation::Envoy(Settings::default()),
+fn pod_settings() -> PodSettings {
+    PodSettings {
+        engine: FleetEngine::Envoy(Settings::default()),
         image: "envoy:1".to_owned(),
         own_image: "portcullis:1".to_owned(),
         host: "portcullis-xds".to_owned(),
         port: 18_000,
-        told_on: Vec::new(),
+        proxy_args: Vec::new(),
         settings: Settings::default(),
     }
 }
@@ -99,7 +99,7 @@ fn made(objects: &str) -> (Value, Value) {
         settings: governance.settings.unwrap(),
     };
     let sinks = metric_sinks::of(&governance.metric_collectors, &Settings::default());
-    let supply = supplies().of(&fleet, sinks);
+    let supply = pod_settings().of(&fleet, sinks);
     let Program::Envoy(envoy) = &supply.program else { panic!("{supply:?}") };
     let bootstrap = serde_json::from_str(&envoy.bootstrap).unwrap();
     let manifests = cluster::objects(&fleet, &supply).unwrap();
@@ -132,10 +132,10 @@ fn fleet_and_local_bootstraps_have_the_same_metrics_settings() {
     let (_, fleet) = made(OBJECTS);
     let fleet = of_metrics(&changed_bootstrap(&fleet, &BootstrapChange::Patch(Vec::new())).unwrap());
     assert_eq!(fleet, host);
-    for (part, said) in
+    for (part, options) in
         fleet.iter().zip(["http.", "gzip", "portcullis_metrics_0", "Service/default/otel:4317"])
     {
-        assert!(part.to_string().contains(said), "{said} is not in {part:#}");
+        assert!(part.to_string().contains(options), "{options} is not in {part:#}");
     }
 }
 

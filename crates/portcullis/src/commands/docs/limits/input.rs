@@ -9,22 +9,22 @@ use portcullis_model::Pattern;
 use portcullis_resolve::PATTERN_BUDGET_BYTES;
 
 const FILES: &str = "\n## Input\n\n\
-These limits are fixed. A file that is past one is rejected as a whole: `run` does not start with it, and a running\n\
+These limits are fixed. A file that exceeds one is rejected as a whole: `run` does not start with it, and a running\n\
 process keeps serving the file's last good version. A node is a key, a scalar, a list or a mapping.\n";
 
 const DIAGNOSTICS: &str = "\n### Diagnostics\n\n\
-Findings past these numbers are counted in one more diagnostic of the same code (`and 4,000 more`). They still reject\n\
+Diagnostics beyond these numbers are counted in one more diagnostic of the same code (`and 4,000 more`). They still reject\n\
 their object, and count in the last line of `check`. Statuses are not capped.\n";
 
 const PATTERNS: &str = "\n### Regular expressions\n\n\
-These hold in a cluster too. An expression compiles to a size in proportion to its text, except for counted repetitions:\n\
+These apply in a cluster too. An expression compiles to a size in proportion to its text, except for counted repetitions:\n\
 `x{1000}` adds about 48 KB, `[a-z0-9-]{1,63}` about 11 KB. Equal expressions are compiled once.\n";
 
 const PATTERN_BUDGET: &str = "\n\
 Namespaces share the budget by max-min fairness: one that needs no more than an equal share is never affected by the\n\
 others. Within a namespace older routes come first, and of equally old ones (as from files) the smaller. The requests of\n\
-a rule that is past either limit get 500 and do not fall through to another rule. They are matched with the repetitions\n\
-left open (`x{5000}` as `x{32,}`), so the rule may take more requests than it names.\n";
+a rule that exceeds either limit get 500 and do not fall through to another rule. They are matched with the repetitions\n\
+left open (`x{5000}` as `x{32,}`), so the rule may match more requests than it specifies.\n";
 
 pub(super) fn section() -> String {
     let (object, file) = (admission::MAX_DIAGNOSTICS_PER_RULE, files::MAX_DIAGNOSTICS_PER_RULE);
@@ -83,7 +83,7 @@ fn of_files() -> [Row; 8] {
         ("Text that aliases add to a file", alias_bytes, "PC0104"),
         ("Nodes of the rejected objects of a file", grouped(files::MAX_REJECTED_NODES), "PC0109"),
         (
-            "Levels of folders; each folder is visited once, whatever links lead to it",
+            "Directory depth; each directory is visited once, however many links lead to it",
             grouped(files::MAX_FOLDERS),
             "PC0110",
         ),
@@ -91,7 +91,7 @@ fn of_files() -> [Row; 8] {
 }
 
 fn table(rows: &[Row]) -> String {
-    let mut table = String::from("\n| what | limit | past it |\n|---|---|---|\n");
+    let mut table = String::from("\n| what | limit | when exceeded |\n|---|---|---|\n");
     for (what, limit, past) in rows {
         let _ = writeln!(table, "| {what} | {limit} | {past} |");
     }
