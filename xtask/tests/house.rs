@@ -39,6 +39,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "portcullis-controller",
         &[
+            "portcullis-ads",
             "portcullis-api",
             "portcullis-cluster",
             "portcullis-files",
@@ -48,6 +49,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-proxy",
             "portcullis-resolve",
             "portcullis-store",
+            "portcullis-telemetry",
+            "portcullis-wire",
             "portcullis-xds",
         ],
     ),
@@ -55,6 +58,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "portcullis-inspect",
         &[
+            "portcullis-ads",
             "portcullis-api",
             "portcullis-cluster",
             "portcullis-controller",
@@ -65,6 +69,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-resolve",
             "portcullis-routing",
             "portcullis-store",
+            "portcullis-telemetry",
             "portcullis-xds",
         ],
     ),

@@ -11,13 +11,12 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use portcullis_ads::names::address_of;
+use portcullis_ads::{Audience, DroppedRule, Event, RefusalReason, Resource, ResourceType, Server};
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
-use portcullis_xds::{
-    Audience, DroppedRule, Event, RefusalReason, Resource, ResourceType, Server, Settings, Translator,
-    address_of, rules_over_limit,
-};
+use portcullis_xds::{Settings, Translator, rules_over_limit};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::nacks::Nacks;

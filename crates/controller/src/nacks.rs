@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use portcullis_ads::{DroppedRule, Event, RefusalReason, ResourceType, Snapshot};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
-use portcullis_xds::{DroppedRule, Event, RefusalReason, ResourceType, RuleOverLimit, Snapshot};
+use portcullis_xds::RuleOverLimit;
 
 use crate::active_reports::ActiveReports;
 
@@ -162,9 +163,9 @@ pub fn object_key(origin: &Origin) -> Option<ObjectKey> {
 #[cfg(test)]
 mod tests {
     use envoy_types::pb::envoy::config::listener::v3::Listener;
+    use portcullis_ads::{Node, Resource};
     use portcullis_model::RuleId;
     use portcullis_store::ReportKey;
-    use portcullis_xds::{Node, Resource};
 
     use super::*;
 

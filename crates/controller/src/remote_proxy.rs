@@ -13,8 +13,8 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
+use portcullis_ads::{Client, Node};
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions};
-use portcullis_xds::{Client, Node};
 
 use crate::FatalError;
 use crate::native;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use portcullis_api::Diagnostic;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_files::{LoadResult, Watcher};
-use portcullis_fleet::cluster::native_level;
+use portcullis_fleet::cluster::native_log_level;
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, process_settings};
@@ -92,7 +92,7 @@ impl Manifests {
 
     /// The log level that an EnvoyProxy sets for the native engine.
     pub fn native_log_level(&self) -> Option<String> {
-        native_level(self.native_settings().as_deref()).map(str::to_owned)
+        native_log_level(self.native_settings().as_deref()).map(str::to_owned)
     }
 
     fn native_settings(&self) -> Option<Arc<EnvoyProxySpec>> {

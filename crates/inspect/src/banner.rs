@@ -8,7 +8,7 @@ use std::path::Path;
 
 use portcullis_controller::Startup;
 use portcullis_model::Model;
-use portcullis_proxy::{Destination, escape};
+use portcullis_telemetry::{Destination, escape};
 
 use crate::render::Paint;
 use samples::{Sample, has_routes, samples};

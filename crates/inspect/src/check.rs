@@ -38,7 +38,7 @@ impl Report {
     }
 
     fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
-        Self { diagnostics: sorted(portcullis_files::capped(found)), objects: offline.written() }
+        Self { diagnostics: sorted(portcullis_files::cap_diagnostics(found)), objects: offline.written() }
     }
 
     /// The diagnostics and a summary line. Notes are only counted unless `notes` is set.
@@ -51,7 +51,7 @@ impl Report {
 fn findings(offline: &Offline, now: i64) -> Vec<Diagnostic> {
     let mut found = offline.diagnostics();
     let lint = lint::lint(&offline.store, offline.resolver.resolved(), now);
-    found.extend(lint.into_iter().map(|finding| offline.sources.place(finding)));
+    found.extend(lint.into_iter().map(|finding| offline.sources.with_position(finding)));
     sorted(found)
 }
 

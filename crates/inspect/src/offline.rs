@@ -16,7 +16,7 @@ use std::sync::Arc;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::{FatalError, bootstrap};
-use portcullis_files::Sources;
+use portcullis_files::SourceMap;
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
 use portcullis_store::Store;
@@ -31,7 +31,7 @@ pub struct Offline {
     /// The objects.
     pub(crate) store: Store,
     /// Their positions in files.
-    pub(crate) sources: Sources,
+    pub(crate) sources: SourceMap,
     /// Parse and admission diagnostics.
     pub admission: Vec<Diagnostic>,
     /// The resolution of the accepted objects.
@@ -92,7 +92,7 @@ impl Offline {
         }
         // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap.
         let mut explained: HashMap<_, usize> = HashMap::new();
-        let resolved = resolved.into_iter().map(|found| self.sources.place(found)).map(|found| {
+        let resolved = resolved.into_iter().map(|found| self.sources.with_position(found)).map(|found| {
             let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
             let count = explained.entry((file, found.rule.code)).or_default();
             *count += 1;

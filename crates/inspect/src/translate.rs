@@ -5,11 +5,12 @@
 
 use std::path::PathBuf;
 
+use portcullis_ads::{JsonError, ResourceType, Snapshot};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
-use portcullis_xds::{JsonError, ResourceType, Settings, Snapshot, Translator};
+use portcullis_xds::{Settings, Translator};
 use serde_json::{Map, Value, json};
 
 use crate::{Offline, render};

@@ -6,7 +6,7 @@ use portcullis_api::Diagnostic;
 use portcullis_controller::FatalError;
 use portcullis_inspect::Offline;
 use portcullis_inspect::render::{Paint, diagnostics_text};
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 
 use crate::{logs, output};
 

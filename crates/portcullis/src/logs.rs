@@ -5,7 +5,7 @@ mod streams;
 use clap::{Args, ValueEnum};
 use portcullis_controller::FatalError;
 use portcullis_inspect::render::Paint;
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::FormatFields;

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write};
 use clap::ValueEnum;
 use portcullis_controller::FatalError;
 use portcullis_inspect::render::{Paint, yaml};
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 use serde_json::Value;
 
 /// The output format.

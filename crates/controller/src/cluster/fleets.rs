@@ -12,11 +12,11 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use portcullis_ads::{Audience, Event, Server};
 use portcullis_cluster::{Client, FleetStatus, ManagedSecret};
 use portcullis_fleet::identity;
 use portcullis_model::{Model, Origin, Ports};
 use portcullis_store::Change;
-use portcullis_xds::{Audience, Event, Server};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};

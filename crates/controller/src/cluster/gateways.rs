@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_api::status::{ConditionStatus, verdict};
+use portcullis_api::status::{ConditionStatus, condition_status};
 use portcullis_cluster::addresses::{AddressAllocator, AddressPool, follow_published, node_addresses};
 use portcullis_cluster::{Client, ClusterIpTracker, Observation, ServiceWriter};
 use portcullis_resolve::Status;
@@ -106,5 +106,5 @@ impl Gateways {
 /// Whether a ListenerSet is accepted.
 pub(super) fn is_accepted(reconciler: &Reconciler, set: &ObjectKey) -> bool {
     let Some(Status::ListenerSet(status)) = reconciler.status(set) else { return false };
-    verdict(&status.conditions, "Accepted") == Some(&ConditionStatus::True)
+    condition_status(&status.conditions, "Accepted") == Some(&ConditionStatus::True)
 }

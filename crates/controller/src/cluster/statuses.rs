@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::ObjectKey;
-use portcullis_api::status::{Condition, ConditionStatus, verdict};
+use portcullis_api::status::{Condition, ConditionStatus, condition_status};
 use portcullis_cluster::{Client, Observation, PackedJson, StatusWriter};
 use portcullis_resolve::Status;
 use tokio::sync::watch;
@@ -86,8 +86,9 @@ impl Statuses {
 
 /// Whether a `Programmed` condition is still `Unknown`.
 fn awaits_the_proxy(status: &Status) -> bool {
-    let is_unsure =
-        |conditions: &[Condition]| verdict(conditions, "Programmed") == Some(&ConditionStatus::Unknown);
+    let is_unsure = |conditions: &[Condition]| {
+        condition_status(conditions, "Programmed") == Some(&ConditionStatus::Unknown)
+    };
     let listeners = match status {
         Status::Gateway(status) if is_unsure(&status.conditions) => return true,
         Status::ListenerSet(status) if is_unsure(&status.conditions) => return true,

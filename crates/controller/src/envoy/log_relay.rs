@@ -14,7 +14,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use portcullis_model::{AccessLog, Listener, ListenerId, Model, Port};
-use portcullis_proxy::{Destination, LogWriter};
+use portcullis_telemetry::{Destination, LogWriter};
 use rustix::fs::{CWD, Mode, mkfifoat};
 use tempfile::TempDir;
 

@@ -1,8 +1,9 @@
 //! The metric sinks in Envoy's bootstrap.
 
+use portcullis_ads::JsonError;
 use portcullis_fleet::bootstrap::MetricSink;
 use portcullis_resolve::MetricCollector;
-use portcullis_xds::{JsonError, Settings, static_cluster};
+use portcullis_xds::{Settings, static_cluster};
 
 /// The sinks for these collectors. One that cannot be translated is logged and skipped.
 pub fn of(collectors: &[MetricCollector], settings: &Settings) -> Vec<MetricSink> {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::logging::{LogLevel, Logging};
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
-use portcullis_fleet::cluster::{DrainConfig, levels};
+use portcullis_fleet::cluster::{DrainConfig, envoy_log_levels};
 use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
@@ -45,7 +45,7 @@ impl StartOptions<'_> {
             options.extra_args = plane.relays().arguments(&settings.extra_args);
             // The API server defaults this field, so the default value counts as unset.
             if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
-                (options.log_level, options.component_log_level) = levels(Some(settings));
+                (options.log_level, options.component_log_level) = envoy_log_levels(Some(settings));
             }
             if let Some(wanted) = &settings.bootstrap {
                 let changed = bootstrap::changed(&options.canonical_bootstrap(), wanted);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_xds::Held;
+use portcullis_ads::Held;
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -132,8 +132,8 @@ mod tests {
         let mut held = Held::default();
         for version in ["1", "2"] {
             let (name, version) = ("a".to_owned(), version.to_owned());
-            let resource = portcullis_xds::native::Received { name, version, body: Vec::new() };
-            held.put(portcullis_xds::ResourceType::NativePort, &resource);
+            let resource = portcullis_ads::Received { name, version, body: Vec::new() };
+            held.put(portcullis_ads::ResourceType::NativePort, &resource);
             writer.send_replace(Some(held.clone()));
             tokio::task::yield_now().await;
         }

@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use portcullis_ads::names::{address_of, listener as name_of};
+use portcullis_ads::{Held, Received, Refused, ResourceType, Taker, Update, Versions};
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::ProxyHandle;
-use portcullis_xds::native::{Assembly, Received, Refused};
-use portcullis_xds::{Held, ResourceType, Taker, Update, Versions, address_of, name_of};
+use portcullis_wire::Assembly;
 
 use super::bindings::{self, Bindings};
 use super::state_file::Writer;

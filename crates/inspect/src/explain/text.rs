@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 
 use super::candidates::{Candidate, CandidateVerdict, MatchView};
 use super::explanation::{

@@ -2,7 +2,7 @@
 
 use portcullis_api::listener::ListenerStatus;
 use portcullis_api::secret::Secret;
-use portcullis_api::status::{ConditionStatus, verdict};
+use portcullis_api::status::{ConditionStatus, condition_status};
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_resolve::{Resolved, Status};
 use portcullis_store::{Bucket, Store};
@@ -71,7 +71,8 @@ fn of_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
 
 /// Accepted, and without a route.
 fn is_idle(listener: &ListenerStatus) -> bool {
-    listener.attached_routes == 0 && verdict(&listener.conditions, "Accepted") == Some(&ConditionStatus::True)
+    listener.attached_routes == 0
+        && condition_status(&listener.conditions, "Accepted") == Some(&ConditionStatus::True)
 }
 
 fn of_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {

@@ -7,7 +7,7 @@ use portcullis_api::Kind;
 use portcullis_cluster::addresses::shown;
 use portcullis_cluster::{Batch, ConnectOptions, Feed, Observation, ProblemSubject, ReadProblem};
 use portcullis_controller::{FatalError, bootstrap, connect, runtime};
-use portcullis_files::Sources;
+use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Resolver, Source};
 use portcullis_store::{Change, Report, Store};
@@ -25,7 +25,7 @@ pub(super) fn read(access: &ConnectOptions) -> Result<Offline, FatalError> {
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allotted));
     let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
-    Ok(Offline { store, sources: Sources::default(), admission: Vec::new(), resolver })
+    Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
 
 /// The engine that serves a cluster, as far as its objects show. Gateways of fleets are also looked up by their

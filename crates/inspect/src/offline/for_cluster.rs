@@ -72,7 +72,7 @@ impl ForCluster {
             .filter_map(|one| one.object.clone())
             .collect();
         kept.retain(|finding| !self.follows_from_set(finding, &undecided));
-        kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.place(finding)));
+        kept.extend(self.absent.iter().cloned().map(|finding| self.offline.sources.with_position(finding)));
         kept
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use portcullis_api::diagnostic::Document;
 use portcullis_api::{Diagnostic, ObjectKey, Severity};
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
 use super::Paint;

@@ -4,7 +4,7 @@ use std::fmt::{self, Display};
 use std::io::IsTerminal;
 
 use anstyle::{AnsiColor, Style};
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 
 /// Colours for one stream: none unless it is a terminal and `NO_COLOR` is unset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

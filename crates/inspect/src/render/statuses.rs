@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use portcullis_controller::conditions::{ObjectStatus, is_healthy};
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
 use super::Paint;

@@ -1,7 +1,7 @@
 //! YAML output.
 
 use portcullis_controller::FatalError;
-use portcullis_proxy::escape;
+use portcullis_telemetry::escape;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use serde_saphyr::DoubleQuoted;

@@ -1,4 +1,4 @@
-use portcullis_xds::REDACTED;
+use portcullis_ads::REDACTED;
 
 use super::*;
 

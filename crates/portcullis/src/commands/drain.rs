@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use portcullis_controller::{FatalError, runtime};
-use portcullis_fleet::host::{Admin, Patience};
+use portcullis_fleet::host::{Admin, ShutdownTimeouts};
 
 use crate::exit::Outcome;
 use crate::logs::LogOptions;
@@ -35,7 +35,7 @@ impl Drain {
         self.logs.start()?;
         runtime()?.block_on(async {
             tokio::time::sleep(self.delay).await;
-            let patience = Patience { at_least: self.at_least, at_most: self.at_most };
+            let patience = ShutdownTimeouts { at_least: self.at_least, at_most: self.at_most };
             Admin::new(self.admin.clone()).drain(patience).await;
             Ok(Outcome::Clean)
         })

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use portcullis_inspect::render::Paint;
-use portcullis_proxy::{Destination, LogWriter, escape};
+use portcullis_telemetry::{Destination, LogWriter, escape};
 
 use crate::output;
 

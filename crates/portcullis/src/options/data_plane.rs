@@ -10,9 +10,8 @@ use ipnet::IpNet;
 use portcullis_api::spelling::nearest;
 use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
-use portcullis_proxy::{
-    AccessLogFormat, AccessLogOptions, Clock, Destination, LimitError, Limits, ProxyOptions, default_workers,
-};
+use portcullis_proxy::{Clock, LimitError, Limits, ProxyOptions, default_workers};
+use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination};
 use portcullis_xds::Settings;
 
 use crate::options::{LocalityOptions, values};

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portcullis_ads::names::address_of;
+use portcullis_ads::{Event, Generation, Node, RefusalReason, Resource, ResourceType, Snapshot};
 use portcullis_api::ObjectKey;
 use portcullis_store::{BindFailure, BindOutcome, Change, Report, ReportKey};
-use portcullis_xds::{Event, Generation, Node, RefusalReason, Resource, ResourceType, Snapshot, address_of};
 
 use crate::active_reports::ActiveReports;
 use crate::envoy::bind_failure;

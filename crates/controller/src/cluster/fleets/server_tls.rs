@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portcullis_ads::{Authoriser, Peer};
 use portcullis_cluster::{ManagedSecret, ObservedSecret};
 use portcullis_fleet::ca::{CaError, CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::identity;
-use portcullis_xds::{Authoriser, Peer};
 use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
 use rustls::version::TLS13;
@@ -36,7 +36,7 @@ pub(super) fn authoriser() -> Authoriser {
     Arc::new(|peer, node| match peer {
         Peer::Local => false,
         Peer::Certified(chain) => {
-            chain.first().is_some_and(|certificate| identity::speaks_for(certificate, &node.cluster))
+            chain.first().is_some_and(|certificate| identity::belongs_to_fleet(certificate, &node.cluster))
         }
     })
 }

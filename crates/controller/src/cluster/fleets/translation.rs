@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use portcullis_ads::Snapshot;
 use portcullis_model::Model;
-use portcullis_xds::native::NativeTranslator;
-use portcullis_xds::{RuleOverLimit, Settings, Snapshot, Translator, rules_over_limit};
+use portcullis_wire::NativeTranslator;
+use portcullis_xds::{RuleOverLimit, Settings, Translator, rules_over_limit};
 
 /// The proxy that fleets run.
 #[derive(Clone, Debug)]

@@ -6,8 +6,9 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use portcullis_model::MAX_PATH_VARIANTS;
-use portcullis_proxy::{LimitValue, Limits, LogWriter};
+use portcullis_proxy::{LimitValue, Limits};
 use portcullis_resolve::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};
+use portcullis_telemetry::LogWriter;
 
 pub(super) fn page() -> String {
     let mut page = String::from(

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use portcullis_ads::ResourceType;
 use portcullis_model::{Model, UpstreamScope};
 use portcullis_resolve::{Engine, Resolver, process_metric_collectors, process_settings};
 use portcullis_store::Store;
-use portcullis_xds::{BootstrapChange, ResourceType, Translator, changed_bootstrap};
+use portcullis_xds::{BootstrapChange, Translator, changed_bootstrap};
 use serde_json::Value;
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use portcullis_api::admission;
-use portcullis_api::diagnostic::grouped;
+use portcullis_api::diagnostic::with_separators;
 use portcullis_files::limits as files;
 use portcullis_model::Pattern;
 use portcullis_resolve::PATTERN_BUDGET_BYTES;
@@ -29,11 +29,11 @@ left open (`x{5000}` as `x{32,}`), so the rule may match more requests than it s
 pub(super) fn section() -> String {
     let (object, file) = (admission::MAX_DIAGNOSTICS_PER_RULE, files::MAX_DIAGNOSTICS_PER_RULE);
     let diagnostics = [
-        ("Diagnostics of one code for an object", grouped(object), "counted"),
-        ("Diagnostics of one code for a file", grouped(file), "counted"),
+        ("Diagnostics of one code for an object", with_separators(object), "counted"),
+        ("Diagnostics of one code for a file", with_separators(file), "counted"),
         (
             "Warnings about kustomizations, and about Helm charts",
-            grouped(files::MAX_TOOL_WARNINGS),
+            with_separators(files::MAX_TOOL_WARNINGS),
             "counted",
         ),
     ];
@@ -61,7 +61,7 @@ type Row = (&'static str, String, &'static str);
 fn of_files() -> [Row; 8] {
     let alias_nodes = format!(
         "{}, and 1 for each {} bytes of the file; `{{}}` counts as {}",
-        grouped(files::ALIAS_NODES),
+        with_separators(files::ALIAS_NODES),
         files::FILE_BYTES_PER_ALIAS_NODE,
         files::EMPTY_MAPPING_NODES
     );
@@ -74,17 +74,17 @@ fn of_files() -> [Row; 8] {
         ),
         (
             "Nodes of one object, or of any other mapping or flat list",
-            grouped(files::MAX_OBJECT_NODES),
+            with_separators(files::MAX_OBJECT_NODES),
             "PC0102",
         ),
-        ("Nodes of one `List` of objects", grouped(files::MAX_DOCUMENT_NODES), "PC0102"),
-        ("Levels of nesting", grouped(files::MAX_DEPTH), "PC0104"),
+        ("Nodes of one `List` of objects", with_separators(files::MAX_DOCUMENT_NODES), "PC0102"),
+        ("Levels of nesting", with_separators(files::MAX_DEPTH), "PC0104"),
         ("Nodes that aliases and merge keys add to a file", alias_nodes, "PC0104"),
         ("Text that aliases add to a file", alias_bytes, "PC0104"),
-        ("Nodes of the rejected objects of a file", grouped(files::MAX_REJECTED_NODES), "PC0109"),
+        ("Nodes of the rejected objects of a file", with_separators(files::MAX_REJECTED_NODES), "PC0109"),
         (
             "Directory depth; each directory is visited once, however many links lead to it",
-            grouped(files::MAX_FOLDERS),
+            with_separators(files::MAX_FOLDERS),
             "PC0110",
         ),
     ]
