@@ -154,7 +154,7 @@ impl WatchCache {
                 self.set_served(&served);
             }
             FeedMessage::DiscoveryFailed(message) => {
-                self.set_problem(ProblemSubject::Discovery, Some(message))
+                self.set_problem(ProblemSubject::Discovery, Some(message));
             }
             FeedMessage::Definitions(versions) => {
                 self.has_definitions = true;
@@ -168,7 +168,7 @@ impl WatchCache {
                 self.read_completed(&dependency, task_id);
             }
             FeedMessage::ReadFailed { dependency, task_id, failure } => {
-                self.read_failed(&dependency, task_id, failure)
+                self.read_failed(&dependency, task_id, failure);
             }
         }
     }

@@ -136,7 +136,7 @@ async fn watch_kind(
     let wrap = move |event: Event| FeedMessage::Watch { kind, task_id, event };
     match watch_scope(kind) {
         WatchScope::Whole => {
-            watch::run(watch::all::<RawObject>(client, &resource), None, messages, wrap).await
+            watch::run(watch::all::<RawObject>(client, &resource), None, messages, wrap).await;
         }
         WatchScope::Referenced => {
             watch::run(watch::all::<PartialObjectMeta<RawObject>>(client, &resource), None, messages, wrap)

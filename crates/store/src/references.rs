@@ -101,7 +101,7 @@ pub(crate) fn parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMu
     match object {
         Object::ListenerSet(set) => targets.visit(&set.spec.parent_ref),
         Object::BackendTlsPolicy(policy) => {
-            targets.visit_policy_targets(object.kind(), &policy.spec.target_refs)
+            targets.visit_policy_targets(object.kind(), &policy.spec.target_refs);
         }
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();

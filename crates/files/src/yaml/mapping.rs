@@ -33,7 +33,7 @@ pub(super) fn entries(pairs: Vec<Pair>, parse_errors: &mut Vec<ParseError>) -> V
         } else {
             match text(&key.node) {
                 Ok(name) => {
-                    mapping.written(Entry { key: name, location: key.node.location, value }, parse_errors)
+                    mapping.written(Entry { key: name, location: key.node.location, value }, parse_errors);
                 }
                 Err((message, hint)) => {
                     let hint = hint.map(str::to_owned);
