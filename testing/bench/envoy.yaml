@@ -1,4 +1,4 @@
-# Envoy as a reverse proxy, without a log, what it does with each request as near to ours as it goes.
+# Envoy as a reverse proxy, without an access log, doing as nearly the same work per request as Portcullis as possible.
 static_resources:
   listeners:
   - name: tcp

@@ -1,4 +1,4 @@
-"""Asks a server for what clients of HTTP/3 do, with aioquic, and says what worked."""
+"""Tests an HTTP/3 server with aioquic and prints the steps that passed."""
 
 import argparse
 import asyncio
@@ -13,7 +13,7 @@ from aioquic.quic.events import StreamReset
 
 
 class Client(QuicConnectionProtocol):
-    """A connection that collects answers by stream."""
+    """A connection that collects responses by stream."""
 
     def __init__(self, *arguments, **named):
         super().__init__(*arguments, **named)
@@ -36,7 +36,7 @@ class Client(QuicConnectionProtocol):
                 answer[2].set_result(None)
 
     async def tunnel(self, headers, data):
-        """Sends data through a tunnel and ends it when as much came back; returns the answer's field sections and the data."""
+        """Sends data through a tunnel and closes it once as much has come back; returns the response's field sections and the data."""
         stream = self._quic.get_next_available_stream_id()
         sections, heard, ended = [], bytearray(), self._loop.create_future()
         self._answers[stream] = sections, heard, ended, len(data)
@@ -49,7 +49,7 @@ class Client(QuicConnectionProtocol):
         return sections, bytes(heard)
 
     async def send(self, headers, body=b"", trailers=None):
-        """Sends a request; returns the field sections of the answer, and its body."""
+        """Sends a request; returns the field sections of the response, and its body."""
         stream = self._quic.get_next_available_stream_id()
         sections, data, ended = [], bytearray(), self._loop.create_future()
         self._answers[stream] = (sections, data, ended, None)
@@ -93,7 +93,7 @@ async def many_at_once(client, host):
 
 
 async def other_connection_ids(client, host):
-    """Goes on under other connection IDs, until more than one has been retired."""
+    """Changes the connection ID until more than one has been retired."""
     for _ in range(5):
         client.change_connection_id()
         await get(client, host)
@@ -105,7 +105,7 @@ async def other_keys(client, host):
 
 
 async def malformed(client, host):
-    """A request that says it is for two paths is refused, and the connection lives."""
+    """A request with two paths is rejected, and the connection stays open."""
     try:
         sections, _ = await client.send(head("GET", host, "/", (":path", "/other")))
         assert sections[0][b":status"] == b"400", sections
@@ -116,7 +116,7 @@ async def malformed(client, host):
 
 async def websocket(client, host):
     assert client._http.received_settings[8] == 1, "RFC 9220 is offered"
-    # None of HTTP/3's (RFC 8441, section 5.1), and what HTTP/1.1 needs where the server passes on the client's.
+    # HTTP/3 has no key (RFC 8441, section 5.1), but an HTTP/1.1 backend needs one if the proxy does not generate it.
     key = [("sec-websocket-key", client.websocket_key)] if client.websocket_key else []
     asked = head("CONNECT", host, "/", (":protocol", "websocket"), ("sec-websocket-version", "13"), *key)
     sections, data = await client.tunnel(asked, b"hello" * 100)

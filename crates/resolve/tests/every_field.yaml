@@ -28,10 +28,10 @@ rows:
   envoy: PC0352
 - fields: [bootstrap]
   native: PC0350
-  envoy: "process: an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes"
+  envoy: "process: bootstrap_merges_and_patches_are_applied"
 - fields: ["bootstrap.jsonPatches[].from"]
   native: PC0350 above
-  envoy: "process: an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes"
+  envoy: "process: bootstrap_merges_and_patches_are_applied"
 - fields: [concurrency]
   native: "options: settings_say_what_no_option_says"
   controller: PC0354
@@ -57,7 +57,7 @@ rows:
   envoy: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
   envoy fleets: "fleets: Service settings"
 - fields: [logging.level]
-  native: "log: the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one"
+  native: "log: the_log_level_comes_from_the_envoy_proxy_unless_an_option_sets_it"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"

@@ -12,7 +12,8 @@ func ask() {
 	for i := range clients {
 		clients[i] = newClient()
 		defer clients[i].close()
-		// Connecting is no part of a request's time on a kept connection, and resuming needs a first ticket.
+		// Connecting is not part of a request's latency on a keep-alive connection, and TLS resumption needs a first
+		// ticket.
 		if i == 0 || !*reconnect {
 			seen.version = must(clients[i].ask(anyRequest())).version
 		}
@@ -35,7 +36,7 @@ func ask() {
 	seen.print(time.Since(start))
 }
 
-// schedule says when the next request was due, and whether there is one.
+// schedule returns when the next request was due, and whether there is one.
 type schedule func() (time.Time, bool)
 
 func askAgainAndAgain(client client, next schedule, seen *tally) {
@@ -50,7 +51,7 @@ func askAgainAndAgain(client client, next schedule, seen *tally) {
 	}
 }
 
-// closedLoop has a request due as soon as the last is answered.
+// closedLoop makes a request due as soon as the previous one has its response.
 func closedLoop() schedule {
 	end := time.Now().Add(*duration)
 	return func() (time.Time, bool) {
@@ -59,8 +60,8 @@ func closedLoop() schedule {
 	}
 }
 
-// openLoop has requests due by the clock alone. One that finds no free connection waits, and its time runs meanwhile: a
-// server that stalls is charged for all that should have been sent.
+// openLoop makes requests due at a fixed rate. The time that a request waits for a free connection counts as
+// latency, which avoids coordinated omission.
 func openLoop() schedule {
 	total := int(*rate * duration.Seconds())
 	queue := make(chan time.Duration, total)

@@ -8,11 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tick is how finely requests are timed. Finer ticks would cost the core of the load more than its requests do. It does not
-// divide the kernel's own tick, which tells user time from system time and would always meet a request at the same point.
+// tick is the resolution of request scheduling. A finer one would cost more CPU than the requests. It is not a
+// divisor of the kernel's tick, which samples user and system time and would otherwise always hit a request at the
+// same point.
 const tick = 211 * time.Microsecond
 
-// clock ticks by a timer of the kernel: Go's own are up to a millisecond late while the program waits for the network.
+// clock uses a kernel timer, because Go's timers are up to a millisecond late while the program waits for the
+// network.
 type clock struct {
 	timer *os.File
 	start time.Time
@@ -27,7 +29,7 @@ func newClock(period time.Duration) *clock {
 	return c
 }
 
-// wait returns the number of ticks since the last call, once there was one.
+// wait blocks until the next tick and returns the number of ticks since the last call.
 func (c *clock) wait() uint64 {
 	must(c.timer.Read(c.count[:]))
 	return binary.NativeEndian.Uint64(c.count[:])

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// tickets has the latest ticket. Clients that never resume take tickets too, as browsers do: some servers would save the work
-// of making them otherwise, and others not.
+// tickets holds the latest session ticket. Clients that never resume accept tickets too, as browsers do. Otherwise
+// only some servers would skip the work of issuing them.
 type tickets struct {
 	latest atomic.Pointer[tls.ClientSessionState]
 }
@@ -25,7 +25,7 @@ func (t *tickets) Put(_ string, ticket *tls.ClientSessionState) { t.latest.Store
 
 var handshakes atomic.Int64
 
-// settings refuse a handshake that is not the same work for every server.
+// settings reject a handshake that would not be the same work for every server.
 func settings(host, alpn string) *tls.Config {
 	resumes := handshakes.Add(1) > 1 && *resume
 	return &tls.Config{
@@ -34,7 +34,7 @@ func settings(host, alpn string) *tls.Config {
 		MinVersion:         tls.VersionTLS13,
 		CurvePreferences:   []tls.CurveID{tls.X25519},
 		ClientSessionCache: &sessions,
-		// The certificates are self-signed for one run; their name shows that the right one was chosen.
+		// The certificates are self-signed for one run. Checking the name shows that the right one was selected.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if state.CipherSuite != tls.TLS_AES_128_GCM_SHA256 || state.DidResume != resumes {

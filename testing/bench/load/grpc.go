@@ -9,9 +9,9 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// calls is a connection on which unary calls are answered with their own message. It works on frames because a whole gRPC
-// server would be slower than the proxies before it. Its answers are too small to fill a window, so it counts none; errors of
-// writing show when the buffer is flushed.
+// calls is a server connection that echoes unary calls. It works on raw frames, because a full gRPC server would be
+// slower than the proxies in front of it. Its responses are too small to fill a window, so it has no flow control.
+// Write errors surface when the buffer is flushed.
 type calls struct {
 	framer   *http2.Framer
 	encoder  *hpack.Encoder

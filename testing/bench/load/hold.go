@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// hold says "held" once every connection has had an answer. When its input ends it asks on each again: a server that saves
-// memory by closing them fails.
+// hold prints "held" once every connection has had a response. When its input ends it sends another request on
+// each, so a server that saves memory by closing them fails.
 func hold() {
 	clients := make([]client, *connections)
 	askOnEach(clients)
@@ -18,7 +18,7 @@ func hold() {
 }
 
 func askOnEach(clients []client) {
-	// Few, so that what the server needs for requests under way does not count as that of idle connections.
+	// Low concurrency, so that the server's memory for requests in flight is not attributed to idle connections.
 	const atOnce = 16
 	var group sync.WaitGroup
 	for first := range atOnce {

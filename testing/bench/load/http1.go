@@ -9,7 +9,7 @@ import (
 	"strconv"
 )
 
-// head is what matters here of a request's or an answer's head.
+// head holds the relevant parts of a request or response head.
 type head struct {
 	status, length, version int
 	// size counts the head's own bytes.
@@ -18,7 +18,7 @@ type head struct {
 	websocketKey string
 }
 
-// readHead stands in for net/http, which takes more CPU for a request than the proxies that are measured.
+// readHead replaces net/http, which takes more CPU per request than the proxies under test.
 func readHead(reader *bufio.Reader) (h head, err error) {
 	for {
 		line, err := reader.ReadSlice('\n')
@@ -46,7 +46,7 @@ func readHead(reader *bufio.Reader) (h head, err error) {
 	}
 }
 
-// compare reads as many bytes as are wanted; they have to be the same.
+// compare reads as many bytes as are expected and checks that they match.
 func compare(reader *bufio.Reader, wanted []byte) error {
 	for len(wanted) > 0 {
 		part, err := reader.Peek(min(len(wanted), reader.Size()))

@@ -1,11 +1,12 @@
-// Command load is the client of `cargo xtask bench` that compares every answer, and the backend where nginx will not do.
+// Command load is the client of `cargo xtask bench`, which checks every response, and the backend where nginx
+// cannot be used.
 //
-//	load ask FLAGS       asks as fast as answers come, or at a fixed -rate; with -file, while a route changes
-//	load follow FLAGS    changes a route and times how soon answers show it
+//	load ask FLAGS       sends requests in a closed loop or at a fixed -rate; with -file, while a route changes
+//	load follow FLAGS    changes a route and measures when responses reflect it
 //	load hold FLAGS      keeps connections idle until standard input ends
-//	load serve FLAGS     takes uploads and WebSockets, or with -protocol grpc, calls
+//	load serve FLAGS     serves uploads and WebSockets, or gRPC calls with -protocol grpc
 //
-// What was seen is printed as one line of JSON.
+// The results are printed as one line of JSON.
 package main
 
 import (
@@ -35,7 +36,7 @@ var (
 
 func main() {
 	log.SetFlags(0)
-	// Collections would show as latency of the proxy.
+	// Garbage collection pauses would appear as proxy latency.
 	debug.SetGCPercent(800)
 	commands := map[string]func(){"ask": ask, "follow": follow, "hold": hold, "serve": serve}
 	if len(os.Args) < 2 || commands[os.Args[1]] == nil {

@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// patience is how long after the end of a run an answer may still come.
+// patience is how long after the end of a run a response may still arrive.
 const patience = 60 * time.Second
 
 type request struct {
 	host, path string
-	// wire is all of it in HTTP/1.1.
+	// wire is the complete request in HTTP/1.1.
 	wire []byte
-	// crossOrigin says that the answer has to allow the origin.
+	// crossOrigin means that the response must allow the origin.
 	crossOrigin bool
 }
 
-// client is one connection, which is made when it is needed. Any answer but the expected one is an error.
+// client is one connection, opened on demand. Any response but the expected one is an error.
 type client interface {
 	ask(*request) (head, error)
 	close()
@@ -38,7 +38,7 @@ func newClient() client {
 	}
 }
 
-// body is what every body of this size holds.
+// body returns the content of every body of this size.
 func body(size int) []byte {
 	const line = "hello world\n"
 	return bytes.Repeat([]byte(line), size/len(line)+1)[:size]

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// togglePeriod is the time from one change under load to the next.
+	// togglePeriod is the interval between changes under load.
 	togglePeriod = 5 * time.Millisecond
-	// followPause keeps timed changes apart, so that none is taken together with the one before.
+	// followPause separates timed changes, so that none is batched with the previous one.
 	followPause = 10 * time.Millisecond
 )
 
-// route is a route in a file, whose answers tell its version.
+// route is a route in a file, whose responses carry its version.
 type route struct {
 	template string
 	version  int
@@ -26,7 +26,7 @@ func newRoute(version int) *route {
 	return &route{string(must(os.ReadFile(*template))), version}
 }
 
-// change puts the next version in place, and says when.
+// change writes the next version and returns the time of the write.
 func (r *route) change() time.Time {
 	r.version++
 	next := *template + ".next"
@@ -36,7 +36,7 @@ func (r *route) change() time.Time {
 	return now
 }
 
-// await asks until the latest version answers. Until then none older than oldest may.
+// await sends requests until the latest version responds. Until then, no version before oldest may respond.
 func (r *route) await(client client, pace *clock, oldest int, seen *tally) head {
 	for start := time.Now(); ; pace.wait() {
 		answer, err := client.ask(anyRequest())
@@ -53,7 +53,7 @@ func (r *route) await(client client, pace *clock, oldest int, seen *tally) head 
 	}
 }
 
-// toggle changes the route by the clock. Versions may be passed over, but not the last.
+// toggle changes the route periodically. Versions may be skipped, except the last.
 func (r *route) toggle(seen *tally) {
 	first, pace := r.version, newClock(togglePeriod)
 	for time.Since(pace.start) < *duration {

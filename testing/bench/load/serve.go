@@ -22,7 +22,7 @@ func serve() {
 	}
 }
 
-// takeUploads answers once the whole body has come and was right; nginx would answer before it has read any.
+// takeUploads responds once it has read and checked the whole body. nginx would respond before reading any of it.
 func takeUploads(connection net.Conn, uploaded []byte) {
 	reader := bufio.NewReaderSize(connection, 64<<10)
 	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", *download, expected())

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// streamClient is one connection of HTTP/2 or HTTP/3. It is never replaced, so a server that ends it is noticed.
+// streamClient is one HTTP/2 or HTTP/3 connection. It never reconnects, so a server that closes it is noticed.
 type streamClient struct {
 	connection http.RoundTripper
 	end        func() error

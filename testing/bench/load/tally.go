@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// tally is what a run has seen.
+// tally holds the results of a run.
 type tally struct {
 	sync.Mutex
 	times []time.Duration
 	wrong int
-	// size is that of the last answer: with its head in HTTP/1.1, else of the body.
+	// size is the size of the last response: including the head for HTTP/1.1, otherwise only the body.
 	size int
-	// changes counts the versions of the route that answers have shown, the latest of which is version.
+	// changes counts the route versions seen in responses. version is the latest.
 	changes, version int
 }
 
@@ -36,7 +36,7 @@ func (t *tally) note(since time.Time, answer head, err error) {
 	}
 }
 
-// print gives times in milliseconds.
+// print reports times in milliseconds.
 func (t *tally) print(took time.Duration) {
 	if len(t.times) == 0 {
 		log.Fatal("nothing was answered")

@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// frames are one short binary message as a client sends it, with a mask of zeros, and as a server does (RFC 6455 §5.2).
+// frames are one short binary message as sent by a client, with a zero mask, and by a server (RFC 6455 §5.2).
 var frames = sync.OnceValues(func() (sent, echoed []byte) {
 	size := byte(len(expected()))
 	return append([]byte{0x82, 0x80 | size, 0, 0, 0, 0}, expected()...), append([]byte{0x82, size}, expected()...)

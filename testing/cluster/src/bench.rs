@@ -95,7 +95,7 @@ impl Stage {
     /// # Errors
     /// If it is not running.
     pub fn controller(&self) -> Result<u32, Error> {
-        let absent = || Error::Measurement("the controller does not run".to_owned());
+        let absent = || Error::Measurement("the controller is not running".to_owned());
         self.cluster.process(CONTROLLER).map(i32::unsigned_abs).ok_or_else(absent)
     }
 

@@ -166,7 +166,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
 /// Registers the node, retrying until it succeeds.
 async fn register(registration: &Registration, client: &Client) {
     while let Err(error) = registration.register(client).await {
-        tracing::warn!(%error, "the node is not registered and will be tried again");
+        tracing::warn!(%error, "cannot register the node; retrying");
         sleep(RETRY).await;
     }
     tracing::info!(name = registration.name, address = %registration.host, "registered");

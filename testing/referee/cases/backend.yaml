@@ -6,7 +6,7 @@ cases:
   bad: {type: DynamicResolver, endpoints: [&ip {ip: {address: 192.0.2.1, port: 80}}]}
   good: {type: DynamicResolver}
 - rule: DynamicResolver type cannot use autoSNIFromEndpointHostname
-  # The endpoints that the other rule on it asks for must not be there.
+  # The endpoints that the other rule requires must be absent.
   besides: [""]
   bad: {type: DynamicResolver, tls: {autoSNIFromEndpointHostname: true}}
   good: {type: DynamicResolver, tls: {autoSNIFromEndpointHostname: false}}
@@ -23,7 +23,7 @@ cases:
 - rule: one of fqdn, ip or unix must be specified
   at: .endpoints
   cause: "[0]"
-  # Its sibling counts to exactly one, so it refuses none as well.
+  # The sibling rule requires exactly one, so it also rejects none.
   besides: ["[0]"]
   bad: [{hostname: a.test}]
   good: [{hostname: a.test, unix: {path: /a}}]

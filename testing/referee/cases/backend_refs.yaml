@@ -1,6 +1,6 @@
 # A case sets one value in the rich object of a kind. `bad` breaks the rule and nothing else,
 # `good` is as near to it as an allowed value can be. `site` + `at` say where the value goes,
-# `cause` where the refusal points when it is not there.
+# `cause` the path that the error names, if it is another.
 sites:
   HTTPRoute:
   - spec.rules[0].backendRefs[0]

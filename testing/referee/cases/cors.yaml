@@ -1,4 +1,4 @@
-# A wildcard stands alone.
+# A wildcard must be the only entry.
 sites:
   HTTPRoute:
   - spec.rules[0].filters[5].cors

@@ -48,7 +48,7 @@ cases:
 - rule: one of before or after must be specified
   at: .filterOrder
   cause: "[0]"
-  # Its sibling counts to exactly one, so it refuses none as well.
+  # The sibling rule requires exactly one, so it also rejects none.
   besides: ["[0]"]
   bad: [{name: envoy.filters.http.cors}]
   good: [{name: envoy.filters.http.cors, after: envoy.filters.http.fault}]

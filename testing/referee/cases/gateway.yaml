@@ -76,7 +76,7 @@ cases:
   good: [{group: certificates.k8s.io, kind: ClusterTrustBundle, name: ca}]
 - rule: Port for TLS configuration must be unique within the Gateway
   at: .tls.frontend.perPort
-  # The list is a map by port, so its second entry is refused as well.
+  # The list is a map by port, so its second entry is also rejected.
   besides: ["[1]"]
   bad: [{port: 1, tls: {}}, {port: 1, tls: {}}]
   good: [{port: 1, tls: {}}, {port: 2, tls: {}}]

@@ -1,4 +1,4 @@
-# Paths that are compared as they are must be in their normal form; expressions may hold anything.
+# Exact and prefix paths must be normalised; regular expressions may contain anything.
 sites:
   HTTPRoute:
   - spec.rules[0].matches[0].path

@@ -1,4 +1,4 @@
-# What an HTTPRoute's rules ask of each other, and of filters and matches together.
+# Constraints across an HTTPRoute's rules, and across its filters and matches.
 sites:
   HTTPRoute:
   - spec.rules

@@ -1,4 +1,4 @@
-# The older versions allow several rules, so they ask for names to be unique.
+# The older versions allow several rules, so they require unique names.
 sites:
   TLSRoute:
   - spec.rules

@@ -23,7 +23,7 @@ cases:
   bad: [{name: a, port: 80, protocol: TCP}, {name: b, port: 80, protocol: UDP, hostname: example.com}]
   good: [{name: a, port: 80, protocol: TCP}, {name: b, port: 80, protocol: UDP}]
 - rule: Listener name must be unique within the Gateway
-  # The list is a map by name, so its second entry is refused as well.
+  # The list is a map by name, so its second entry is also rejected.
   besides: ["[1]"]
   bad: [{name: a, port: 80, protocol: HTTP}, {name: a, port: 81, protocol: HTTP}]
   good: [{name: a, port: 80, protocol: HTTP}, {name: b, port: 81, protocol: HTTP}]
@@ -39,7 +39,7 @@ cases:
   good: [{name: a, port: 80, protocol: HTTPS, tls: {options: {a: b}}}]
 - rule: &certificates certificateRefs or options must be specified when mode is Terminate
   cause: "[0].tls"
-  # Without either, the expression meets absent fields: an error, which refuses as well.
+  # Without either, the expression meets absent fields: an error, which also rejects the object.
   bad: [{name: a, port: 80, protocol: HTTPS, tls: {}}]
   good: [{name: a, port: 80, protocol: TLS, tls: {mode: Passthrough}}]
 - rule: *certificates

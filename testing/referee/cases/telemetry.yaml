@@ -174,84 +174,84 @@ cases:
 - limit: Pattern
   at: .accessLog.settings[0].sinks[0].als
   cause: ".backendRefs[0].group"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {type: TCP, backendRefs: [{group: "A!", name: a, port: 1}]}
   good: {type: TCP, backendRefs: *refs}
 - limit: Pattern
   at: .accessLog.settings[0].sinks[0].als
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {type: TCP, backendRefs: [{kind: "A!", name: a, port: 1}]}
   good: {type: TCP, backendRefs: *refs}
 - limit: MinLength(1)
   at: .accessLog.settings[0].sinks[0].als
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: ["", ".backendRefs[0].kind"]
   bad: {type: TCP, backendRefs: [{kind: "", name: a, port: 1}]}
   good: {type: TCP, backendRefs: *refs}
 - limit: Pattern
   at: .accessLog.settings[0].sinks[1].openTelemetry
   cause: ".backendRefs[0].group"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{group: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: Pattern
   at: .accessLog.settings[0].sinks[1].openTelemetry
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{kind: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: MinLength(1)
   at: .accessLog.settings[0].sinks[1].openTelemetry
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: ["", ".backendRefs[0].kind"]
   bad: {backendRefs: [{kind: "", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: Pattern
   at: .metrics.sinks[0].openTelemetry
   cause: ".backendRefs[0].group"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{group: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: Pattern
   at: .metrics.sinks[0].openTelemetry
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{kind: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: MinLength(1)
   at: .metrics.sinks[0].openTelemetry
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: ["", ".backendRefs[0].kind"]
   bad: {backendRefs: [{kind: "", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: Pattern
   at: .tracing.provider
   cause: ".backendRefs[0].group"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{group: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: Pattern
   at: .tracing.provider
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: [""]
   bad: {backendRefs: [{kind: "A!", name: a, port: 1}]}
   good: {backendRefs: *refs}
 - limit: MinLength(1)
   at: .tracing.provider
   cause: ".backendRefs[0].kind"
-  # What is no such name is none of those that are taken.
+  # An invalid name is also not among the allowed values.
   besides: ["", ".backendRefs[0].kind"]
   bad: {backendRefs: [{kind: "", name: a, port: 1}]}
   good: {backendRefs: *refs}

@@ -6,7 +6,7 @@ cases:
   bad: [www.example.com, 192.0.2.1]
   good: [www.example.com, 192.0.2.256, 192.0.2]
 - rule: &form Hostnames must be valid based on RFC-1123
-  # The pattern of each entry refuses as well, here and below.
+  # Each entry's pattern also rejects it, here and below.
   besides: ["[0]", "[1]"]
   bad: [www..example.com, www.example.com]
   good: [www.9.example.com]

@@ -56,7 +56,7 @@ impl Stage {
         let value = metrics
             .lines()
             .find_map(|line| line.strip_prefix(wanted)?.strip_prefix(' ')?.trim().parse().ok());
-        value.ok_or_else(|| Error::Measurement(format!("pod {pod} does not tell what it received")))
+        value.ok_or_else(|| Error::Measurement(format!("pod {pod} does not report the bytes it received")))
     }
 }
 

@@ -145,7 +145,7 @@ impl Toggle {
             }
             None
         };
-        let never = || Error::Measurement(format!("no answer is ever {}", char::from(letter)));
+        let never = || Error::Measurement(format!("backend {} never responded", char::from(letter)));
         timeout(TIMEOUT, awaited).await.ok().flatten().ok_or_else(never)
     }
 }

@@ -65,7 +65,7 @@ impl Stage {
 
     async fn resident_memory(&self) -> Result<u64, Error> {
         sleep(REST).await;
-        let absent = || Error::Measurement("the controller does not run".to_owned());
+        let absent = || Error::Measurement("the controller is not running".to_owned());
         self.cluster.resident_memory(CONTROLLER).ok_or_else(absent)
     }
 }

@@ -132,7 +132,7 @@ impl Balancer {
         let services: Api<Service> = Api::namespaced(self.client.clone(), &service.0);
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
         if let Err(error) = services.patch_status(&service.1, &params, &Patch::Merge(status)).await {
-            tracing::warn!(?service, %error, "the address of a load balancer is not published");
+            tracing::warn!(?service, %error, "cannot publish the load balancer address");
         }
     }
 }

@@ -15,7 +15,7 @@ use super::{
 pub(crate) enum EnvironmentError {
     #[error(transparent)]
     MissingInput(#[from] MissingInput),
-    #[error("variable {0} takes a field that this node does not know")]
+    #[error("variable {0} refers to an unsupported field")]
     Field(String),
 }
 

@@ -147,7 +147,7 @@ impl Process {
             return; // the PID may have been reused
         }
         if let Err(error) = kill_process_group(self.pid, signal) {
-            tracing::debug!(%error, "a process that was to be ended is gone already");
+            tracing::debug!(%error, "the process has already exited");
         }
     }
 }

@@ -109,7 +109,7 @@ pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
     }
     run.node.logs.forget(&run.namespace, &run.name);
     if let Err(error) = fs::remove_dir_all(&run.folder) {
-        tracing::debug!(pod = %run.name, %error, "nothing of the pod is left to remove");
+        tracing::debug!(pod = %run.name, %error, "cannot remove the pod's directory");
     }
     tracing::info!(namespace = %run.namespace, pod = %run.name, "pod ended");
 }
@@ -170,7 +170,7 @@ async fn sandbox(run: &PodRun) -> Option<Sandbox> {
         match started {
             Ok(sandbox) => return Some(sandbox),
             Err(error) => {
-                tracing::warn!(pod = %run.name, %error, "a pod's namespaces will be tried again");
+                tracing::warn!(pod = %run.name, %error, "cannot create the pod's namespaces; retrying");
                 tokio::time::sleep(RETRY).await;
             }
         }

@@ -32,11 +32,11 @@ pub(crate) async fn run(node: Arc<Node>) {
         tokio::select! {
             event = events.next() => match event {
                 Some(Ok(event)) => pods.take(event),
-                Some(Err(error)) => tracing::warn!(%error, "the watch of pods is tried again"),
+                Some(Err(error)) => tracing::warn!(%error, "the pod watch failed; retrying"),
                 None => return,
             },
             Some(ended) = pods.tasks.join_next() => if let Err(error) = ended {
-                tracing::error!(%error, "a pod's task broke");
+                tracing::error!(%error, "a pod's task failed");
             },
         }
     }
@@ -121,7 +121,7 @@ async fn bind(node: Arc<Node>, pod: Pod) {
             Err(kube::Error::Api(status)) if (400..500).contains(&status.code) && status.code != 429 => {
                 return tracing::debug!(namespace, name, %status, "pod is not bound");
             }
-            Err(error) => tracing::warn!(namespace, name, %error, "pod is not bound and will be tried again"),
+            Err(error) => tracing::warn!(namespace, name, %error, "cannot bind the pod; retrying"),
         }
         sleep(RETRY).await;
     }

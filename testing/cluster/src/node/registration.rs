@@ -116,7 +116,7 @@ impl Registration {
                 },
             });
             if let Err(error) = leases.patch(&self.name, &apply, &Patch::Apply(lease)).await {
-                tracing::warn!(%error, "the node's lease is not renewed");
+                tracing::warn!(%error, "cannot renew the node's lease");
             }
         }
     }

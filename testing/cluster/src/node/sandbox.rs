@@ -87,10 +87,10 @@ impl Sandbox {
     pub(crate) async fn end(mut self) {
         // The init process exits only after all others (pid_namespaces(7)), and its parent after that.
         if let Err(error) = kill_process(self.first, Signal::KILL) {
-            tracing::debug!(%error, "a pod's first process is gone already");
+            tracing::debug!(%error, "the pod's init process has already exited");
         }
         if let Err(error) = self.parent.wait().await {
-            tracing::warn!(%error, "a pod's namespaces cannot be waited for");
+            tracing::warn!(%error, "cannot wait for the pod's namespaces");
         }
     }
 }

@@ -91,7 +91,7 @@ async fn connection(stream: TcpStream, acceptor: TlsAcceptor, logs: Arc<Logs>) {
         async move { Ok::<_, Infallible>(response) }
     });
     if let Err(error) = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await {
-        tracing::debug!(%error, "a reader of logs has gone");
+        tracing::debug!(%error, "a log client disconnected");
     }
 }
 

@@ -1,4 +1,4 @@
-# A Gateway of a class that an EnvoyProxy governs, and a service that nobody passes.
+# A Gateway whose class has an EnvoyProxy, and an auth service that denies every request.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: any}

@@ -8,10 +8,10 @@ use std::{fs, iter, thread};
 use portcullis_e2e::{Portcullis, http, ports};
 use serde_json::{Value, json};
 
-/// Two Gateways at one port, each with logs of its own, and one that logs nothing.
+/// Two Gateways on one port, each with its own logs, and one without logs.
 const RESOURCES: &str = include_str!("access_logs/resources.yaml");
 
-/// The lines of a file once there are that many.
+/// Waits until a file has `count` lines and returns them.
 fn lines(file: &Path, count: usize) -> Vec<String> {
     let end = Instant::now() + Duration::from_secs(20);
     let read = || fs::read_to_string(file).unwrap_or_default();

@@ -62,7 +62,7 @@ impl Offered {
     }
 }
 
-/// A server of one version.
+/// A server that supports one TLS version.
 fn server(version: &'static SupportedProtocolVersion, algorithm: KeyAlgorithm) -> Arc<ServerConfig> {
     let pair = TestCa::default().issue_with_key(&["app.test"], algorithm);
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();

@@ -35,7 +35,7 @@ fn condition<'a>(holder: &'a Value, name: &str) -> &'a Value {
 }
 
 #[test]
-fn check_exits_with_0_where_nothing_is_wrong() {
+fn check_exits_with_0_for_valid_input() {
     let output = pipe(&["check", "-"], &manifests::served(80));
     assert_eq!(output.status.code(), Some(0));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();

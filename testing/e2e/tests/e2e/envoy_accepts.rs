@@ -7,7 +7,7 @@ use portcullis_e2e::{program, translated};
 use portcullis_envoy::{Snapshot, refused};
 use portcullis_golang::CONFORMANCE;
 
-/// The YAML files of a folder, and its folders.
+/// The YAML files and subdirectories of a directory.
 fn entries(folder: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.is_dir() || path.extension().is_some_and(|extension| extension == "yaml"));
@@ -30,7 +30,7 @@ fn envoy_accepts_the_configuration_of_every_example() {
     accepted(&envoy, &snapshots);
 }
 
-/// The resources of each of the suite's tests, beside those that are there for all of them.
+/// Each of the suite's test manifests, together with its base manifests.
 #[test]
 fn envoy_accepts_the_configuration_of_the_official_suite() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };

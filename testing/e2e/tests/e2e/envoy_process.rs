@@ -64,7 +64,7 @@ fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
 
 /// Bootstrap merges and patches are applied, and Envoy accepts the result.
 #[test]
-fn an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes() {
+fn bootstrap_merges_and_patches_are_applied() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let changes = [
         "{type: Merge, value: \"stats_config: {stats_tags: [{tag_name: shop, fixed_value: corner}]}\"}",
@@ -84,7 +84,7 @@ fn an_envoy_has_the_bootstrap_that_its_envoy_proxy_makes() {
 
 /// Supplying the printed default bootstrap as a replacement changes nothing.
 #[test]
-fn the_bootstrap_that_is_shown_is_the_default() {
+fn the_printed_bootstrap_is_the_default() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
@@ -186,7 +186,7 @@ impl Drop for Piped {
     }
 }
 
-/// Settings that log in a format to some files, with more arguments, and end without delay.
+/// Settings that log to these files in this format, with additional arguments and no shutdown delay.
 fn logging(format: &str, paths: &[&str], arguments: &str) -> String {
     let sinks: Vec<_> = paths.iter().map(|path| format!("{{type: File, file: {{path: {path}}}}}")).collect();
     format!(
@@ -201,9 +201,10 @@ fn await_status(port: u16, path: &str, status: u16) {
     wait_for(&format!("status {status}"), || get().is_ok_and(|response| response.status == status));
 }
 
-/// Nobody reads the FIFOs of Envoy's log and access log, nor standard output, which gets ten times what a pipe holds.
+/// Nothing reads the FIFOs of Envoy's log and access log, or standard output, which gets ten times a pipe's
+/// capacity.
 #[test]
-fn logs_that_nobody_reads_stop_no_reload_and_no_shutdown() {
+fn unread_logs_block_neither_reload_nor_shutdown() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let [file, own, access] = ["all.yaml", "own.fifo", "access.fifo"].map(|name| folder.path().join(name));
@@ -220,7 +221,7 @@ fn logs_that_nobody_reads_stop_no_reload_and_no_shutdown() {
     assert_eq!(running.0.wait().unwrap().code(), Some(0));
 }
 
-/// Standard output has nothing but the lines of the log, up to the last, and each value is escaped once.
+/// Standard output contains only log lines, including the last, and each value is escaped once.
 #[test]
 fn a_json_log_on_standard_output_is_only_json() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };

@@ -65,7 +65,7 @@ impl World {
 
     fn run(mut self) -> Option<World> {
         let envoy = portcullis_envoy::for_test()?;
-        self.program = None; // its port is free before the next one takes it
+        self.program = None; // frees the port for the next process
         let served = self.folder.path().join("served");
         let arguments =
             ["run", served.to_str().unwrap(), "--bind", "127.0.0.1", "--envoy", envoy.to_str().unwrap()];
@@ -85,7 +85,7 @@ impl World {
         http::get(address, "any.test", path).map_or(0, |response| response.status)
     }
 
-    /// Waits until paths are answered with these statuses, all at once.
+    /// Waits until all paths respond with these statuses at the same time.
     fn wait_for_statuses<const N: usize>(&self, expected: [(&str, u16); N]) {
         wait_within(TIMEOUT, &format!("statuses {expected:?}"), || {
             let statuses = expected.map(|(path, _)| (path, self.status(path)));
@@ -93,7 +93,7 @@ impl World {
         });
     }
 
-    /// Waits for a line of the log that has all of these in it.
+    /// Waits for a log line that contains all these parts.
     fn logged(&self, parts: &[&str]) {
         wait_within(TIMEOUT, &format!("a log line with {parts:?}"), || {
             let log = fs::read_to_string(&self.log).unwrap();
@@ -138,7 +138,7 @@ fn mended() -> String {
 /// A rule whose expression Envoy rejects fails its own requests, as far as they can be identified. The rest of the
 /// table keeps updating, also after a restart, and the rule serves again once it is fixed.
 #[test]
-fn a_refused_rule_is_dropped_alone() {
+fn a_rejected_rule_is_dropped_alone() {
     let Some(world) = World::start(&[("other.yaml", route("other", [&prefix("/one")]))]) else { return };
     world.wait_for_statuses([("/one", 200), ("/beside", 404)]);
     world.write("poisoned.yaml", &poisoned());
@@ -156,7 +156,7 @@ fn a_refused_rule_is_dropped_alone() {
     world.wait_for_statuses([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
 }
 
-/// A filter that this Envoy rejects, for it has a large expression of our own.
+/// A filter that this Envoy rejects, because its translation contains a large regular expression.
 const AUTH: &str =
     "{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: a, port: 80}, http: {}}}";
 
@@ -186,9 +186,9 @@ fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
     world.wait_for_statuses([("/", 200)]);
 }
 
-/// Envoy would keep the listener that it has, which speaks TLS 1.2. The other hostname of the port goes on.
+/// Envoy would keep its previous listener, which accepts TLS 1.2. The port's other hostname is still served.
 #[test]
-fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
+fn a_rejected_listener_that_raises_the_minimum_tls_version_closes_that_hostname() {
     let (authority, port) = (TestCa::default(), ports::free());
     let secret = authority.issue(&["a.test", "b.test"]).secret("c");
     let files = [("open.yaml", route("open", [&prefix("/")])), ("secret.yaml", secret)];
@@ -222,7 +222,8 @@ fn a_rejected_listener_that_raises_a_tls_floor_closes_that_hostname() {
     wait_for_statuses([Some(200), Some(200)]);
 }
 
-/// Files that cannot be opened are left out one by one, from the start; a condition that does not parse costs all logs.
+/// Each file that cannot be opened is omitted, also at startup. A condition that does not parse disables all access
+/// logs.
 #[test]
 fn an_access_log_that_envoy_rejects_closes_no_port() {
     let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };

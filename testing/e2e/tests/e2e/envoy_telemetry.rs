@@ -162,7 +162,7 @@ fn telemetry_configuration_can_be_printed() {
 
 /// Requests are served while the collector is unreachable.
 #[test]
-fn a_collector_that_is_not_there_breaks_nothing() {
+fn a_missing_collector_breaks_nothing() {
     let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
     world.get_ten_times("/x", "");
 }

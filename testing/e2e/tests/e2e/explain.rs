@@ -19,7 +19,7 @@ struct Request {
 }
 
 #[test]
-fn explain_says_what_the_proxy_does() {
+fn explain_predicts_what_the_proxy_does() {
     let mut asked = 0;
     for example in examples() {
         let requests = requests(&example);
@@ -29,7 +29,7 @@ fn explain_says_what_the_proxy_does() {
         let _program = Portcullis::run(&example, options.iter().copied().chain([offset_text.as_str()]));
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 80 + offset));
         if Connection::open(address).is_err() {
-            continue; // an example of HTTPS alone
+            continue; // the example has only HTTPS listeners
         }
         for request in requests {
             let done = done(&mut Connection::open(address).unwrap(), &request);
@@ -52,7 +52,7 @@ fn examples() -> Vec<PathBuf> {
     found
 }
 
-/// Requests that fit each match of each route, and ones that miss it by a little.
+/// Requests that satisfy each match of each route, and near misses.
 fn requests(example: &Path) -> BTreeSet<Request> {
     let loaded = portcullis_files::load(&[example.to_path_buf()]);
     let mut requests = BTreeSet::new();

@@ -19,7 +19,7 @@ use tonic::transport::{Channel, Endpoint, Server, server::TcpIncoming};
 use tonic::{Code, Request, Response, Status};
 use tower::Service;
 
-/// Messages are bytes as they are.
+/// A codec that passes messages as raw bytes.
 #[derive(Clone, Copy, Default)]
 struct Raw;
 
@@ -234,7 +234,7 @@ fn all_call_types_pass() {
     });
 }
 
-/// Each message comes back before the next one goes.
+/// Each message is echoed before the next one is sent.
 #[test]
 fn both_directions_of_a_stream_are_open_at_once() {
     run(async {
@@ -254,7 +254,7 @@ fn both_directions_of_a_stream_are_open_at_once() {
 
 /// GRPCRoute's RequestHeaderModifier applies, and the client's deadline is forwarded.
 #[test]
-fn metadata_is_as_the_route_has_it() {
+fn header_modifiers_apply_to_metadata() {
     run(async {
         let port = ports::free();
         let _running = gateway(port, serve().await);
@@ -292,7 +292,7 @@ fn errors_of_the_service_and_of_the_gateway_are_grpc_statuses() {
 #[test]
 fn a_long_stream_costs_no_memory() {
     const MESSAGE: usize = 64 << 10;
-    // A development build of the program takes its time.
+    // A debug build is slower.
     let slow = program::binary().ends_with("debug/portcullis");
     let long = if slow { 256 << 20 } else { 1 << 30 };
     run(async {

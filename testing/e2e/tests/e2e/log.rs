@@ -10,7 +10,7 @@ use std::time::Duration;
 use portcullis_e2e::files::replace;
 use portcullis_e2e::{governed, manifests, ports, program};
 
-/// A running program and the lines of its log, without their times.
+/// A running process and its log lines, without timestamps.
 struct Logged {
     child: Child,
     lines: Receiver<String>,
@@ -41,7 +41,7 @@ impl Logged {
         Logged { child, lines }
     }
 
-    /// The next lines are these.
+    /// Asserts the next lines.
     fn expect<const N: usize>(&self, expected: [&str; N]) {
         let next = |_| self.lines.recv_timeout(Duration::from_secs(10)).expect("the log goes on");
         assert_eq!(expected.each_ref().map(next), expected);
@@ -116,7 +116,7 @@ fn a_port_in_use_is_logged_once() {
     second.expect([&format!(
         "WARN cannot listen on 127.0.0.1:{port}: the port is in use; another process is using the port (see `ss -lntup`): stop it, or choose another port"
     )]);
-    // Nothing else was said: the next line is of the next event.
+    // Nothing else was logged: the next line is about the next event.
     replace(&other, &serving(&[("a", port)], "wbe"));
     second.expect(["INFO reloaded: 1 changed (HTTPRoute/default/r)"]);
 }
@@ -143,12 +143,12 @@ fn suspicious_proxy_protocol_options_are_logged() {
 }
 
 #[test]
-fn the_level_is_that_of_the_envoy_proxy_unless_an_option_names_one() {
+fn the_log_level_comes_from_the_envoy_proxy_unless_an_option_sets_it() {
     for (options, has_info) in [(&[][..], false), (&["--log", "info"], true)] {
         let folder = tempfile::tempdir().unwrap();
         let resources = governed::resources("{logging: {level: {default: warn}}}", ports::free());
         fs::write(folder.path().join("all.yaml"), resources).unwrap();
-        // That no listener has this port is the last thing to be said at the start.
+        // The warning that no listener has this port is the last line at startup.
         let log = Logged::run(folder.path(), &[options, &["--proxy-protocol", "1"]].concat());
         let lines: Vec<String> =
             log.lines.iter().take_while(|line| !line.contains("no listener has")).collect();

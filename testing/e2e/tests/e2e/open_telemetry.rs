@@ -25,7 +25,7 @@ const SINK_SETTINGS: &str = "headers: [{name: X-Key, value: k1}], resourceAttrib
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
 
-/// Our own data plane and then Envoy, each with a collector.
+/// The native proxy and then Envoy, each with a collector.
 fn engines(settings: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector)> {
     std::iter::once(None).chain(portcullis_envoy::for_test().map(Some)).map(move |envoy| {
         println!("served by {envoy:?}");
@@ -81,7 +81,7 @@ fn spans_have_the_configured_attributes() {
 
 /// The spans of the client, the request, the attempt and the backend form one parent chain.
 #[test]
-fn a_trace_goes_on_through_the_proxy() {
+fn trace_context_is_propagated() {
     for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
         let before = now();
         let answer = served.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
@@ -177,12 +177,13 @@ fn metrics_are_exported_as_cumulative_or_delta() {
     }
 }
 
-/// How many requests a metric counts, and its temporality; by the fields of its data, and of its points' count and labels.
+/// The request count and temporality of a metric, given the field numbers of its data and of its points' count and
+/// labels.
 fn counted(call: &CollectedRequest, name: &str, (data, count, labels): (u64, u64, u64)) -> (u64, u64) {
     let mut metrics = Message::of(call).all(ITEMS);
     metrics.retain(|metric| metric.text(&[1]) == name);
     let points = metrics.iter().flat_map(|metric| metric.all(&[data, 1]));
-    // Envoy counts those for its metrics and health too, under other labels.
+    // Envoy also counts requests for its metrics and health, under other labels.
     let of_clients =
         points.filter(|point| point.attributes(&[labels]).values().all(|it| it == "http" || it == "ok"));
     (

@@ -10,7 +10,7 @@ use portcullis_e2e::transcript::{self, Step};
 /// The documented ports are fixed, so these tests run one at a time.
 static PORTS: Mutex<()> = Mutex::new(());
 
-/// Where the documentation finds the admin endpoint; a test's program has it elsewhere.
+/// The documented admin address. The tests replace it with a free one.
 const ADMIN: &str = "localhost:9975";
 
 fn follow(steps: &[Step], running: &Portcullis, whence: &str) {
@@ -83,7 +83,7 @@ fn every_example_behaves_the_same_on_envoy() {
         let running: Vec<Portcullis> = example.programs.iter().map(with_envoy).collect();
         let path = example.path.display().to_string();
         let serving = running.first().unwrap_or_else(|| panic!("{path} does not say how to run it"));
-        // Metrics have the names that Envoy gives them.
+        // Envoy's metrics have different names.
         let asks_traffic = |step: &&Step| !step.command.contains(ADMIN);
         let steps: Vec<Step> = example.steps.iter().filter(asks_traffic).cloned().collect();
         if !steps.is_empty() {
@@ -104,7 +104,7 @@ fn check_finds_no_error_in_any_example() {
     }
 }
 
-/// The pages that a reader may begin at.
+/// The pages whose links are checked.
 fn pages() -> Vec<PathBuf> {
     let of = |folder: PathBuf| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let folders = ["", "deploy", "docs", "docs/start", "docs/tasks", "docs/reference", "docs/internals"];

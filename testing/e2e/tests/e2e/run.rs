@@ -47,7 +47,7 @@ fn an_echo_backend_follows_its_service() {
 }
 
 #[test]
-fn a_folder_without_gateways_is_ready_and_serves_what_comes() {
+fn a_directory_without_gateways_is_ready_and_serves_later_ones() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     fs::write(folder.path().join("service.yaml"), manifests::SERVICE).unwrap();
@@ -111,7 +111,7 @@ fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
 }
 
 #[test]
-fn a_port_in_use_is_tried_again_and_the_rest_serves() {
+fn a_port_in_use_is_retried_and_the_rest_is_served() {
     let folder = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let (port, other) = (taken.local_addr().unwrap().port(), ports::free());
@@ -143,7 +143,7 @@ fn sigterm_drains_and_exits_with_0() {
 }
 
 #[test]
-fn a_second_signal_ends_at_once() {
+fn a_second_signal_exits_immediately() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
@@ -157,7 +157,7 @@ fn a_second_signal_ends_at_once() {
 }
 
 #[test]
-fn what_is_served_is_printed_as_commands_that_work() {
+fn startup_prints_curl_commands_that_work() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();

@@ -180,7 +180,7 @@ fn takeovers_lose_no_datagram() {
 
 /// A successor that takes the sockets and then exits does not affect the running process.
 #[test]
-fn a_successor_that_does_not_serve_changes_nothing() {
+fn a_failed_takeover_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     let (good, bad) = (folder.path().join("good.yaml"), folder.path().join("bad.yaml"));
@@ -220,7 +220,7 @@ fn socket_activation_and_notifications_work() {
     fs::write(&config, manifests::served(port)).unwrap();
     let manager = folder.path().join("notify.sock");
     let told = UnixDatagram::bind(&manager).unwrap();
-    // A shell puts the socket where sd_listen_fds(3) wants it, and becomes the service.
+    // A shell moves the socket to where sd_listen_fds(3) expects it, and execs the service.
     let script = format!(
         "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --echo --admin off --bind 127.0.0.1 \
          --drain-timeout 1s",

@@ -122,9 +122,9 @@ fn ciphers() {
             .with("ciphers", *name)
             .agrees(&["-tls1_2"], format!("Cipher is {name}"))
             .refuses(&["-tls1_2", "-cipher", &others.join(":")])
-            .agrees(&["-tls1_3"], "TLSv1.3") // whose suites the option does not touch
+            .agrees(&["-tls1_3"], "TLSv1.3") // the option does not affect TLS 1.3 suites
     });
-    // The server's order counts, and not the client's, among the suites that fit the certificate.
+    // Among the suites that fit the certificate, the server's order wins.
     let (first, second) = ("ECDHE-ECDSA-AES256-GCM-SHA384", "ECDHE-ECDSA-AES128-GCM-SHA256");
     let preferred = Case::default()
         .with("ciphers", format!("{first},{second}"))
@@ -165,14 +165,14 @@ fn curves() {
             declared.iter().map(|(_, other, _)| *other).filter(|other| other != group).collect();
         let one = Case::default().with("ecdhCurves", *name).agrees(&["-groups", group], *says);
         cases.push(one.refuses(&["-groups", &others.join(":")]));
-        // The server's order counts, and not the client's.
+        // The server's order wins.
         for (other, other_group, _) in declared.iter().filter(|(other, ..)| other != name) {
             let groups = format!("{other_group}:{group}");
             let two = Case::default().with("ecdhCurves", format!("{name},{other}"));
             cases.push(two.agrees(&["-groups", &groups], *says));
         }
     }
-    // In TLS 1.2 the groups of the client are also those of the certificates that it takes (RFC 8422 §5.1).
+    // In TLS 1.2 the client's groups also restrict the certificates that it accepts (RFC 8422 §5.1).
     let older = Case::default().with("ecdhCurves", "X25519").with("maximumVersion", "TLSv1_2");
     cases.push(older.agrees(&["-groups", "P-256:X25519"], "X25519,").refuses(&["-groups", "P-256"]));
     judge(&cases);
@@ -238,7 +238,7 @@ fn signature_algorithms() {
     let cases = declared.iter().map(|(name, digest, sort)| {
         let others: Vec<&str> =
             declared.iter().map(|(other, ..)| *other).filter(|other| other != name).collect();
-        // TLS 1.3 has no signatures of PKCS #1 (RFC 8446 §4.2.3).
+        // TLS 1.3 has no PKCS #1 handshake signatures (RFC 8446 §4.2.3).
         let version = if *sort == "RSA" { "-tls1_2" } else { "-tls1_3" };
         let says = match *digest {
             "" => format!("Peer signature type: {sort}"),

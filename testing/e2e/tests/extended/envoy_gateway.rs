@@ -15,9 +15,10 @@ use serde_json::Value;
 use applied::Applied;
 use examples::{EXAMPLES, Example};
 
-/// All of them: `check` finds nothing but what is known, Envoy accepts what `translate` shows, and `run --envoy` serves.
+/// For every example, `check` reports only the expected diagnostics, Envoy accepts the output of `translate`, and
+/// `run --envoy` serves it.
 #[test]
-fn every_example_serves_or_says_what_it_lacks() {
+fn every_example_is_served_or_reports_what_is_unsupported() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     if !portcullis_golang::is_usable() {
         return;
@@ -44,7 +45,7 @@ fn every_example_serves_or_says_what_it_lacks() {
     assert!(wrong.is_empty(), "{} things are wrong:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// The YAML files below a folder, as seen from `root`.
+/// The YAML files below a directory, relative to `root`.
 fn gather(folder: &Path, root: &Path, files: &mut BTreeSet<String>) {
     for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
         if path.is_dir() {

@@ -11,7 +11,7 @@ use portcullis_golang::{Output, Program};
 /// How many cases h2spec 2.2.1 has, the strict ones included.
 const CASES: usize = 146;
 
-/// The program; none where there is no Go.
+/// The h2spec binary; `None` if Go is not installed.
 fn h2spec() -> Option<PathBuf> {
     if !portcullis_golang::is_usable() {
         return None;
@@ -26,7 +26,7 @@ fn h2spec() -> Option<PathBuf> {
     Some(program.build().expect("it builds"))
 }
 
-/// A Gateway with a listener in plaintext and one over TLS, which take every host and lead to a stand-in.
+/// A Gateway with a plaintext and a TLS listener that send every host to an echo backend.
 fn resources(clear: u16, tls: u16) -> String {
     let pair = TestCa::default().issue(&["localhost"]);
     let listeners = format!(
@@ -75,8 +75,8 @@ fn every_clause_holds_over_tls_and_in_plaintext() {
     fs::write(folder.path().join("all.yaml"), resources(clear, tls)).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     assert_eq!(judge(&h2spec, tls, &["--tls", "--insecure"]), (CASES, Vec::new()));
-    // In clear a listener serves HTTP/1.1 too. What does not begin with the preface is a request of HTTP/1.1, and a
-    // malformed one: it is answered with 400 and the connection is closed. RFC 9113 §3.4 lets a server that gets an
-    // invalid preface do without GOAWAY, since the peer does not speak HTTP/2; h2spec wants a close without a response.
+    // A plaintext listener also serves HTTP/1.1, so an invalid preface is a malformed HTTP/1.1 request: it gets 400
+    // and the connection is closed. RFC 9113 §3.4 lets a server omit GOAWAY in that case, since the peer is not
+    // using HTTP/2. h2spec expects a close without a response.
     assert_eq!(judge(&h2spec, clear, &[]), (CASES, vec!["Sends invalid connection preface".to_owned()]));
 }

@@ -12,7 +12,7 @@ use tungstenite::handshake::derive_accept_key;
 
 mod guarded;
 
-/// A gateway with a listener for HTTP/3, and a backend that sends bodies back.
+/// A gateway with an HTTP/3 listener, and a backend that echoes bodies.
 struct World {
     _gateway: Portcullis,
     folder: tempfile::TempDir,
@@ -25,13 +25,13 @@ impl World {
         World::serving(&[], None, "")
     }
 
-    /// The same, served by an Envoy; none where there is none to test with.
+    /// The same, served by Envoy; `None` if Envoy is not available.
     fn with_envoy() -> Option<World> {
         let envoy = portcullis_envoy::for_test()?;
         Some(World::serving(&["--envoy".to_owned(), envoy.display().to_string()], None, ""))
     }
 
-    /// With an engine's arguments, what the Gateway says of TLS, and other resources.
+    /// Starts with an engine's arguments, the Gateway's `tls` settings and further manifests.
     fn serving(engine: &[String], tls: Option<&str>, others: &str) -> World {
         let folder = tempfile::tempdir().unwrap();
         let authority = TestCa::default();
@@ -64,7 +64,7 @@ impl World {
     }
 }
 
-/// The Service of the route, which leads to an address.
+/// The route's Service, with one endpoint.
 fn service(backend: SocketAddr) -> String {
     format!(
         "\
@@ -85,7 +85,8 @@ ports: [{{port: {}}}]
     )
 }
 
-/// A backend of HTTP/1.1 that responds with a request's body, or with its method and path; to `/never` it does not.
+/// An HTTP/1.1 backend that responds with the request's body, or else its method and path. It never responds to
+/// `/never`.
 fn echo() -> SocketAddr {
     portcullis_testkit::backend::spawn(|stream| serve(&stream))
 }
@@ -117,10 +118,10 @@ fn serve(stream: &TcpStream) {
             (None, true) => dechunked(&mut input),
             (None, false) => Vec::new(),
         };
-        // Whether there is no body or an empty one is known only when a stream has ended.
+        // A missing body and an empty one cannot be told apart before the stream ends.
         let body = if body.is_empty() { said.clone().into_bytes() } else { body };
         if said.ends_with("/never") {
-            let _ = input.read(&mut [0]); // until the other side has had enough
+            let _ = input.read(&mut [0]); // until the peer closes
             return;
         }
         let shown = if said.starts_with("HEAD") { &[][..] } else { &body };
@@ -131,7 +132,7 @@ fn serve(stream: &TcpStream) {
     }
 }
 
-/// Takes a WebSocket, and says what it hears.
+/// Accepts a WebSocket and echoes its messages.
 fn tunnel(mut input: BufReader<&TcpStream>, head: &[String]) {
     let key = head.iter().find_map(|line| line.strip_prefix("sec-websocket-key: ")).unwrap();
     let accept = derive_accept_key(key.trim().as_bytes());
@@ -148,7 +149,7 @@ fn chunked(head: &[String]) -> bool {
     head.iter().any(|line| line.trim() == "transfer-encoding: chunked")
 }
 
-/// A body in chunks, and its trailers.
+/// Reads a chunked body and its trailers.
 fn dechunked(input: &mut impl BufRead) -> Vec<u8> {
     let mut body = Vec::new();
     loop {
@@ -177,7 +178,7 @@ fn steps(client: &mut Command) -> Vec<String> {
     said.lines().map(str::to_owned).collect()
 }
 
-/// quic-go, where it can be built.
+/// The quic-go client, if it can be built.
 fn quic_go(world: &World) -> Option<Command> {
     portcullis_golang::is_usable().then(|| {
         let sources = program::root().join("testing/http3");
@@ -191,7 +192,7 @@ fn quic_go(world: &World) -> Option<Command> {
     })
 }
 
-/// Envoy gives a WebSocket over HTTP/1.1 no key of its own (docs/tasks/envoy.md).
+/// Envoy does not generate a `Sec-WebSocket-Key` for an HTTP/1.1 backend (docs/tasks/envoy.md).
 const WEBSOCKET_KEY: [&str; 2] = ["--websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="];
 
 const QUIC_GO: [&str; 7] = ["get", "head", "body", "many at once", "websocket", "cancelled", "migration"];
@@ -211,7 +212,7 @@ fn quic_go_is_served_by_envoy() {
     assert_eq!(steps(client.args(WEBSOCKET_KEY).arg("--stays")), QUIC_GO[..6]);
 }
 
-/// Python with what the client needs, kept outside the tree; none where it cannot be had.
+/// A cached Python environment with the client's requirements; `None` if it cannot be created.
 fn python() -> Option<PathBuf> {
     let requirements = program::root().join("testing/http3/requirements.txt");
     let pinned = fs::read_to_string(&requirements).unwrap();
@@ -228,7 +229,7 @@ fn python() -> Option<PathBuf> {
     Some(python)
 }
 
-/// aioquic, where Python can have it.
+/// The aioquic client, if it can be installed.
 fn aioquic(world: &World) -> Option<Command> {
     let mut command = Command::new(python()?);
     command.arg(Path::new("testing/http3/client.py")).current_dir(program::root());

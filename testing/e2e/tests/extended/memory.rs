@@ -9,14 +9,14 @@ use portcullis_e2e::files::replace;
 use portcullis_e2e::http::Connection;
 use portcullis_e2e::{Backend, Portcullis, ports};
 
-/// Routes that come and go together.
+/// The number of routes added and removed together.
 const ROUTES: usize = 22;
 /// The number of rounds before the first and before the last memory reading.
 const ROUNDS: (usize, usize) = if cfg!(debug_assertions) { (100, 300) } else { (200, 1_000) };
 /// The allowed growth, which comes from the allocator.
 const GROWTH: u64 = 4 << 20;
 
-/// 22 routes that are made, used and deleted again and again, under another name and host each time.
+/// 22 routes are repeatedly created, used and deleted, each time with new names and hosts.
 #[test]
 fn creating_and_deleting_routes_leaks_nothing() {
     let (backend, port) = (Backend::named("web"), ports::free());

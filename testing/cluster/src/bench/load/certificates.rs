@@ -49,7 +49,7 @@ impl Ca {
 
     /// A client that trusts only this CA and never resumes a session.
     pub(super) fn client(&self) -> Result<TlsConnector, Error> {
-        let unusable = |error: String| Error::Measurement(format!("the authority: {error}"));
+        let unusable = |error: String| Error::Measurement(format!("the CA certificate: {error}"));
         let mut roots = RootCertStore::empty();
         let own = CertificateDer::from_pem_slice(self.issuer.pem().as_bytes());
         let own = own.map_err(|error| unusable(error.to_string()))?;

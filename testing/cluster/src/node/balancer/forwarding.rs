@@ -33,7 +33,7 @@ pub(super) async fn forward(frontend: Frontend, endpoints: Endpoints) {
             Transport::Udp => datagrams(frontend, &endpoints).await,
         };
         if let Err(error) = ended {
-            tracing::warn!(?frontend, %error, "a load balancer does not listen; it is tried again");
+            tracing::warn!(?frontend, %error, "load balancer listener failed; retrying");
         }
         sleep(RETRY).await;
     }

@@ -42,7 +42,7 @@ async fn lines(mut from: impl AsyncBufRead + Unpin, output: Arc<Output>) {
             Ok(_) => {
                 output.send_modify(|ring| ring.push(Line { at: Timestamp::now(), text: Bytes::from(line) }));
             }
-            Err(error) => return tracing::debug!(%error, "a container's output cannot be read"),
+            Err(error) => return tracing::debug!(%error, "cannot read container output"),
         }
     }
 }

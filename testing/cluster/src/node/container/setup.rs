@@ -24,7 +24,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Why a container waits.
 #[derive(Debug, thiserror::Error)]
 enum Waiting {
-    #[error("no program stands for image {0:?}")]
+    #[error("no program is configured for image {0:?}")]
     Image(String),
     #[error(transparent)]
     Environment(#[from] EnvironmentError),

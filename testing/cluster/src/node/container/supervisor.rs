@@ -147,6 +147,6 @@ async fn pre_stop(container: &Container, target: &Target) {
     }
     let asked = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
     if let Err(message) = target.run_probe(&asked).await {
-        tracing::info!(container = %container.name, message, "the hook before a container's end failed");
+        tracing::info!(container = %container.name, message, "the preStop hook failed");
     }
 }

@@ -61,7 +61,7 @@ fn grace(pod: &Pod) -> Option<Duration> {
 /// Writes the final status and deletes the Pod object.
 pub(super) async fn remove(run: &PodRun) {
     if let Err(error) = status::write(run).await {
-        tracing::debug!(pod = %run.name, %error, "the last status is not written");
+        tracing::debug!(pod = %run.name, %error, "cannot write the pod's final status");
     }
     let pods: Api<Pod> = Api::namespaced(run.node.client.clone(), &run.namespace);
     let parameters = DeleteParams {
@@ -74,7 +74,7 @@ pub(super) async fn remove(run: &PodRun) {
             Ok(_) => return,
             Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => return,
             Err(error) => {
-                tracing::warn!(pod = %run.name, %error, "pod is not removed and will be tried again");
+                tracing::warn!(pod = %run.name, %error, "cannot delete the pod; retrying");
             }
         }
         sleep(RETRY).await;

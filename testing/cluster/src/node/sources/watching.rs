@@ -32,7 +32,7 @@ pub(crate) async fn watch(client: Client, namespace: &str, named: BTreeSet<Sourc
             Ok(entries) => inputs.send_modify(|inputs| {
                 inputs.sources.insert(source, entries.map(Arc::new));
             }),
-            Err(error) => tracing::debug!(namespace, %source, %error, "watch failed and will be tried again"),
+            Err(error) => tracing::debug!(namespace, %source, %error, "watch failed; retrying"),
         }
     }
     std::future::pending::<()>().await; // the pod references nothing

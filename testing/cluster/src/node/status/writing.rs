@@ -19,7 +19,7 @@ pub(crate) async fn keep(run: &PodRun) {
         state.borrow_and_update();
         pod.borrow_and_update();
         if let Err(error) = write(run).await {
-            tracing::debug!(pod = %run.name, %error, "status is not written");
+            tracing::debug!(pod = %run.name, %error, "cannot write the pod's status");
             sleep(RETRY).await;
             continue;
         }

@@ -22,7 +22,7 @@ enum VolumeError {
     MissingInput { volume: String, cause: MissingInput },
     #[error("volume {volume:?}: {cause}")]
     Write { volume: String, cause: io::Error },
-    #[error("volume {0:?} is of a kind that this node does not have")]
+    #[error("volume {0:?} has an unsupported type")]
     Unknown(String),
 }
 
@@ -63,7 +63,9 @@ pub(crate) async fn keep(run: &PodRun) {
                 whole = true;
                 run.set_preparation(Preparation::Ready);
             }
-            Err(error) if whole => tracing::debug!(pod = %run.name, %error, "kept as it was"),
+            Err(error) if whole => {
+                tracing::debug!(pod = %run.name, %error, "keeping the previous volume contents")
+            }
             Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
         }
         tokio::select! {

@@ -1,4 +1,4 @@
-# Objects of every kind; what refers to others comes before them.
+# Objects of every kind. Each comes before the objects that it refers to.
 {apiVersion: v1, kind: Namespace, metadata: {name: NAMESPACE}}
 ---
 apiVersion: gateway.networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# A Gateway that logs failures alone, connections, and attempts.
+# A Gateway that logs failed requests, connections and upstream attempts.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: any}

@@ -1,4 +1,4 @@
-# Two Gateways at one port, each with logs of its own, and one that logs nothing.
+# Two Gateways on one port, each with its own logs, and one without logs.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: any}

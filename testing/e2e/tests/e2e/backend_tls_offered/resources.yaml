@@ -1,4 +1,4 @@
-# A Gateway of a class that an EnvoyProxy governs, before a backend that is asked by TLS.
+# A Gateway whose class has an EnvoyProxy, and a TLS backend.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: any}

@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
-/// A client that keeps a connection in plaintext, and one for each server name.
+/// A client that keeps one plaintext connection, and one TLS connection per server name.
 pub(crate) struct Client<'s> {
     ip: Ipv4Addr,
     site: &'s Site,

@@ -55,8 +55,8 @@ fn many_requests_are_retried_at_once() {
     }
 }
 
-/// Semantics 2.7: without `retry` a connection that cannot be made is followed by one to another endpoint, and with
-/// `attempts: 0` by none, though both rules have one backend.
+/// Semantics 2.7: without `retry`, a failed connection is retried on another endpoint; with `attempts: 0` it is
+/// not, although both rules use the same backend.
 #[test]
 fn a_failed_connect_tries_another_endpoint_unless_attempts_is_zero() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };

@@ -12,11 +12,11 @@ use crate::differential::requests::Request;
 /// The expected result of a request.
 #[derive(Debug)]
 pub(crate) enum Expected {
-    /// No listener takes its connection.
+    /// No listener accepts its connection.
     Closed,
-    /// No rule takes it, and this is the response.
+    /// No rule matches, and the response has this status.
     Status(u16),
-    /// This rule takes it.
+    /// This rule matches.
     Rule {
         name: String,
         /// Whether it may end in an error response, which does not identify the rule.

@@ -60,7 +60,7 @@ fn a_connection_from_before_mtls_gets_421() {
         assert_eq!(connection.get("a.test", "/").unwrap().status, 200);
         connection
     };
-    // Each is asked once more: a draining Envoy may close it with any answer.
+    // Each connection is used only once more, because a draining Envoy may close it after any response.
     let older = [NATIVE, ENVOY].map(|ip| [ip; 50].map(open));
     let demand = "  tls: {frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: ca}]}}}}\n";
     files::replace(&file, &(gateway + demand + &rest));
@@ -131,7 +131,7 @@ fn a_rejection_has_the_cors_of_a_rule_without_backends() {
     }
 }
 
-/// Semantics 1.11, with more listeners than Envoy has route tables for them, so that some share one.
+/// Semantics 1.11, with more listeners than Envoy gets route tables for, so that some share one.
 #[test]
 fn no_connection_reaches_the_hosts_of_another_listener() {
     const LISTENERS: usize = 20;

@@ -9,7 +9,7 @@ use portcullis_e2e::{http, manifests, ports, program};
 
 use super::{ENVOY, NATIVE, engines};
 
-/// The list's place in the page.
+/// The markers around the list in the page.
 const BEGIN: &str = "<!-- what Envoy answers: written by testing/e2e/tests/e2e/differential.rs -->\n";
 const END: &str = "<!-- end -->";
 
@@ -120,7 +120,7 @@ fn requests_that_only_envoy_serves_are_documented() {
     }
 }
 
-/// Whether the first response is one of success.
+/// Whether the first response has status 200.
 fn is_answered(server: SocketAddr, request: &str) -> bool {
     let mut stream = TcpStream::connect(server).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
@@ -137,9 +137,9 @@ fn is_answered(server: SocketAddr, request: &str) -> bool {
     answer.starts_with(b"HTTP/1.1 200 ") || answer.starts_with(b"HTTP/1.0 200 ")
 }
 
-/// Whatever follows the last colon Envoy would ignore when it routes, and repeat when it redirects.
+/// Envoy would ignore everything after the last colon when routing, and repeat it in redirects.
 #[test]
-fn an_authority_that_is_no_host_and_port_is_a_bad_request() {
+fn a_malformed_authority_gets_400() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
     let redirect = "filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]";

@@ -10,7 +10,7 @@ use crate::differential::requests::Request;
 
 /// Request headers that are connection-specific or random.
 const OWN: [&str; 2] = ["x-request-id", "x-forwarded-for"];
-/// Headers of responses on which the engines have to agree.
+/// Response headers on which the engines must agree.
 const COMPARED_HEADERS: [&str; 11] = [
     "x-rule",
     "www-authenticate",
@@ -31,7 +31,7 @@ pub(crate) struct Outcome {
     /// The HTTP status, or the gRPC status of a local reply to a call; 0 without a response.
     pub(crate) status: u16,
     told: BTreeMap<&'static str, Vec<String>>,
-    /// What the backend saw, if one did.
+    /// The request as the backend received it, if one did.
     seen: Option<BTreeMap<String, String>>,
 }
 
@@ -43,7 +43,7 @@ impl Outcome {
             None if request.is_call() && seen.is_none() => as_grpc(answer.status),
             None => answer.status,
         };
-        // Envoy changes headers of its own errors as well (docs/tasks/envoy.md).
+        // Envoy also applies header modifiers to its local replies (docs/tasks/envoy.md).
         let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
         let is_before_rules =
             answer.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
@@ -81,7 +81,7 @@ fn as_grpc(status: u16) -> u16 {
     }
 }
 
-/// The values of a header; several fields are one list.
+/// The values of a header, with repeated headers joined into one list.
 fn values(answer: &Response, name: &str) -> Vec<String> {
     let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
@@ -90,7 +90,8 @@ fn values(answer: &Response, name: &str) -> Vec<String> {
     fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
 }
 
-/// A URL without its scheme's own port (RFC 3986 §6.2.3), its host in small letters and without a dot at its end.
+/// A URL without the scheme's default port (RFC 3986 §6.2.3), with its host in lower case and without a trailing
+/// dot.
 fn canonical(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -108,7 +109,7 @@ fn seen(echoed: &Value) -> BTreeMap<String, String> {
         }
     }
     for (name, value) in echoed["headers"].as_object().into_iter().flatten() {
-        // A request without a body may say so.
+        // A request without a body may have `Content-Length: 0`.
         let is_empty_body = name == "content-length" && value == "0";
         if !OWN.contains(&name.as_str()) && !is_empty_body {
             let fields = value.as_array().map_or_else(|| vec![value], |fields| fields.iter().collect());

@@ -4,7 +4,7 @@ use fastrand::Rng;
 
 use crate::differential::resources::choose;
 
-/// Hosts that a client of TLS can ask for.
+/// The server names that TLS clients use.
 pub(crate) const SERVER_NAMES: [&str; 7] =
     ["a.test", "x.a.test", "y.x.a.test", "z.a.test", "other.test", "deep.er.test", "unknown.example"];
 const ODD_HOSTS: [&str; 6] = ["A.Test", "x.a.test:18081", "127.0.0.1", "test", "a.test.", "z.a.test.:18081"];
@@ -74,7 +74,7 @@ const HEADERS: [(&str, &str); 6] = [
 const ORIGINS: [&str; 4] =
     ["https://app.test", "http://sub.test", "https://evil.example", "http://x.test:81"];
 
-/// A request, as it is written.
+/// A request.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     /// The SNI of its connection, if it uses TLS.
@@ -87,7 +87,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// For the root of a host.
+    /// A request for `/` on a host.
     pub(crate) fn of(host: &str, over_tls: bool) -> Request {
         Request {
             server_name: over_tls.then(|| host.to_owned()),

@@ -19,7 +19,7 @@ pub(crate) struct Site {
     lasting: String,
 }
 
-/// The host that is served in one round alone.
+/// A host that is only served in this round.
 pub(crate) fn marker(round: usize) -> String {
     format!("round-{round}.marker.example")
 }
@@ -32,7 +32,7 @@ impl Site {
         Site { plaintext_port: ports::free(), tls_port: ports::free(), authority, lasting }
     }
 
-    /// A set of resources.
+    /// Generates a set of resources.
     pub(crate) fn draw(&self, random: &mut Rng, round: usize) -> String {
         let mut items = Vec::from(class(random));
         let mut listeners = Vec::new();
@@ -52,7 +52,7 @@ impl Site {
             let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
             items.push(plain_route(&format!("filler-{from}"), &[], paths));
         }
-        // With many hostnames beside these, they share virtual hosts.
+        // With many additional hostnames, they share virtual hosts.
         for parent in ["test", "a.test", "x.a.test"].into_iter().filter(|_| round % 4 == 1) {
             let hostnames: Vec<String> =
                 (0..16).map(|number| format!("{}.{parent}", label(number))).collect();

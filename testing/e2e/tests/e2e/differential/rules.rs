@@ -25,7 +25,7 @@ fn common_filters(random: &mut Rng, name: &str) -> Vec<Value> {
     filters
 }
 
-/// The filter that names a rule in its responses, beside other changes of them.
+/// A response header modifier that identifies the rule, in addition to `changes`.
 pub(crate) fn naming(name: &str, mut changes: Value) -> Value {
     let others = changes["set"].as_array().cloned().unwrap_or_default();
     changes["set"] = others.into_iter().chain([json!({ "name": "x-rule", "value": name })]).collect();
@@ -64,7 +64,7 @@ pub(crate) fn of_requests(random: &mut Rng, name: &str) -> Value {
     if random.u8(..5) == 0 {
         filters.push(json!({ "type": "CORS", "cors": cors(random) }));
     }
-    // A prefix can be replaced only where one match has one.
+    // A prefix can only be replaced if the rule has exactly one match, of type PathPrefix.
     let by_prefix = matches.len() == 1 && matches[0]["path"]["type"] == "PathPrefix";
     match random.u8(..6) {
         0 => {

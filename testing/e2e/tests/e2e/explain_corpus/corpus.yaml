@@ -1,4 +1,4 @@
-# Rules that collide, and rules that fail: what explain and the proxy have to agree on.
+# Overlapping and failing rules on which explain and the proxy must agree.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: portcullis}

@@ -9,7 +9,7 @@ use portcullis_e2e::CollectedRequest;
 pub(crate) struct Message(Vec<u8>);
 
 impl Message {
-    /// That of a call; an empty one while it has not come whole.
+    /// The message of a gRPC call; empty while it is incomplete.
     pub(crate) fn of(call: &CollectedRequest) -> Message {
         let whole = call.body.split_first_chunk::<5>();
         let whole =
@@ -55,7 +55,7 @@ impl Message {
         self.bytes(path).try_into().map_or(0, u64::from_le_bytes)
     }
 
-    /// The texts of a list of `KeyValue`.
+    /// The string values of a `KeyValue` list.
     pub(crate) fn attributes(&self, path: &[u64]) -> BTreeMap<String, String> {
         self.all(path).iter().map(|pair| (pair.text(&[1]), pair.text(&[2, 1]))).collect()
     }

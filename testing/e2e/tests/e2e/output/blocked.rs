@@ -23,7 +23,7 @@ fn full_pipe() -> (PipeReader, PipeWriter) {
     (reader, writer)
 }
 
-/// Adds a route, and sees it served, the process ready, and SIGTERM obeyed.
+/// Checks that a new route is served, the process is ready, and it exits on SIGTERM.
 fn reloads_and_ends(process: &mut Process, resources: &str, port: u16) {
     let backend = Backend::named("new");
     process.signal("-HUP");

@@ -42,12 +42,12 @@ impl ProxyFiles {
         replace(&self.certificates().join("ca.crt"), &authority.bundle());
     }
 
-    /// Where the last configuration is kept.
+    /// The path of the cached configuration.
     pub(crate) fn cache(&self) -> PathBuf {
         self.folder.path().join("state/configuration")
     }
 
-    /// Starts it; it need not be ready.
+    /// Starts the proxy without waiting for readiness.
     pub(crate) fn start(&self, controller: SocketAddr) -> Portcullis {
         let options = [
             ("--controller", controller.to_string()),
@@ -62,7 +62,7 @@ impl ProxyFiles {
         Portcullis::begin(&self.folder.path().join("log"), ["proxy".to_owned()].into_iter().chain(options))
     }
 
-    /// What it has logged since it was started last.
+    /// The log since the last start.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }

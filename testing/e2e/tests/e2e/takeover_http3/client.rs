@@ -14,7 +14,7 @@ use quinn::Endpoint;
 use quinn::crypto::rustls::QuicClientConfig;
 use tokio::runtime::Runtime;
 
-/// How long anything may take.
+/// The timeout for any operation.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The server name.
@@ -22,7 +22,7 @@ pub(crate) const HOST: &str = "edge.test";
 
 type Stream = RequestStream<h3_quinn::BidiStream<Bytes>, Bytes>;
 
-/// A client, with a connection or without.
+/// A client that connects on demand.
 pub(crate) struct Client {
     runtime: Runtime,
     config: quinn::ClientConfig,
@@ -64,7 +64,7 @@ impl Client {
         transport.max_idle_timeout(Some(TIMEOUT.try_into().unwrap()));
         transport.keep_alive_interval(Some(Duration::from_millis(50)));
         config.transport_config(Arc::new(transport));
-        // Connections live on between requests.
+        // A worker thread keeps connections alive between requests.
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         Client { runtime, config, server, connected: None, left: 0 }
@@ -87,7 +87,7 @@ impl Client {
         Ok(())
     }
 
-    /// Sends the head of a request, on another connection if the one that there is takes no more.
+    /// Sends a request head, reconnecting if the connection accepts no more requests.
     pub(crate) fn begin(&mut self, method: &str, path: &str) -> Result<Stream, String> {
         loop {
             if self.connected.is_none() {
@@ -108,7 +108,7 @@ impl Client {
         self.runtime.block_on(stream.send_data(Bytes::from_static(part))).unwrap();
     }
 
-    /// The status of the response, once the request is whole.
+    /// Finishes the request and returns the response status.
     pub(crate) fn finish(&self, stream: &mut Stream) -> Result<u16, RequestError> {
         self.runtime.block_on(async {
             let answered = async {
@@ -120,7 +120,7 @@ impl Client {
         })
     }
 
-    /// The next part of the response's body; none where it ends.
+    /// The next part of the response body; `None` at its end.
     pub(crate) fn receive(&self, stream: &mut Stream) -> Result<Option<Vec<u8>>, String> {
         self.runtime.block_on(async {
             let part = tokio::time::timeout(TIMEOUT, stream.recv_data()).await;
@@ -130,7 +130,7 @@ impl Client {
         })
     }
 
-    /// What is left of the body.
+    /// The rest of the body.
     pub(crate) fn rest(&self, stream: &mut Stream) -> Result<Vec<u8>, String> {
         let mut body = Vec::new();
         while let Some(part) = self.receive(stream)? {
@@ -139,7 +139,7 @@ impl Client {
         Ok(body)
     }
 
-    /// The response to a request without a body, wherever it is taken.
+    /// Sends a GET request, retrying after a GOAWAY.
     pub(crate) fn get(&mut self, path: &str) -> Result<(u16, Vec<u8>), String> {
         loop {
             let mut stream = self.begin("GET", path)?;
@@ -151,14 +151,14 @@ impl Client {
         }
     }
 
-    /// Goes on at another port.
+    /// Migrates the connection to another local port.
     pub(crate) fn rebind(&self) {
         let _entered = self.runtime.enter();
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         self.connected.as_ref().unwrap().endpoint.rebind(socket).unwrap();
     }
 
-    /// Ends the connection.
+    /// Closes the connection.
     pub(crate) fn hang_up(&mut self) {
         if let Some(Connected { endpoint, requests }) = self.connected.take() {
             drop(requests);

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::envoy_gateway::examples::Example;
 
-/// An example and what its documentation has applied before it.
+/// An example, with the manifests that its documentation applies before it.
 pub(crate) struct Applied {
-    /// All of it.
+    /// The combined manifests.
     pub(crate) text: String,
     /// The ports of its listeners.
     pub(crate) ports: Vec<u16>,
@@ -19,7 +19,7 @@ pub(crate) struct Applied {
 type Document = ([String; 3], String);
 
 impl Applied {
-    /// An example of this folder; a backend of the test has a port.
+    /// Loads an example from this directory. `backend` is the port of the test's backend.
     pub(crate) fn of(example: &Example, folder: &Path, backend: u16) -> Applied {
         let mut documents: Vec<Document> = Vec::new();
         let mut ports = Vec::new();

@@ -10,26 +10,26 @@ use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
 
-/// A request to a listener's port, and who answers it.
+/// A request to a listener's port, and the expected responder.
 pub(crate) enum Ask {
-    /// `http://HOST/PATH`: the stand-in of a Service.
+    /// `http://HOST/PATH`, served by a Service's echo backend.
     Http(u16, &'static str, &'static str, &'static str),
-    /// `http://HOST/PATH`: a backend of the test.
+    /// `http://HOST/PATH`, served by the test's backend.
     Backend(u16, &'static str, &'static str),
-    /// `http://HOST/PATH`: nobody that is there, so that the proxy responds with this status.
+    /// `http://HOST/PATH` without a reachable backend, so that the proxy responds with this status.
     Status(u16, &'static str, &'static str, u16),
-    /// A call of gRPC to a host: the stand-in of a Service.
+    /// A gRPC call to a host, served by a Service's echo backend.
     Grpc(u16, &'static str, &'static str),
-    /// A connection: the stand-in of a Service.
+    /// A TCP connection, served by a Service's echo backend.
     Tcp(u16, &'static str),
-    /// A connection that begins with a ClientHello for a name: a backend of the test, which speaks no TLS.
+    /// A connection that starts with a ClientHello for a name, served by the test's plaintext backend.
     Tls(u16, &'static str),
-    /// A datagram: a stand-in of a Service, which says it back.
+    /// A datagram, returned by a Service's echo backend.
     Udp(u16),
 }
 
 impl Ask {
-    /// What is wrong with the response.
+    /// What is wrong with the response, if anything.
     pub(crate) fn wrong(&self, offset: u16) -> Option<String> {
         match self {
             Ask::Http(port, host, path, service) => {
@@ -85,7 +85,7 @@ fn greet(address: SocketAddr, name: &'static str) -> std::io::Result<String> {
     let mut tls = ClientConnection::new(config, ServerName::try_from(name).unwrap()).unwrap();
     let mut hello = Vec::new();
     tls.write_tls(&mut hello)?;
-    hello.extend(b"\r\n\r\n"); // which ends a request to the backend
+    hello.extend(b"\r\n\r\n"); // the backend takes this as the end of a request
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(&hello)?;

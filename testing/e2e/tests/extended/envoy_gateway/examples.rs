@@ -6,7 +6,7 @@ use crate::envoy_gateway::asked::Ask::{self, Backend, Grpc, Http, Status, Tcp, T
 pub(crate) struct Example {
     /// Its file.
     pub(crate) file: &'static str,
-    /// The examples that its documentation has applied before it.
+    /// The examples that its documentation applies first.
     pub(crate) after: &'static [&'static str],
     /// Further manifests that its documentation applies inline or installs separately.
     pub(crate) beside: &'static str,
@@ -19,15 +19,15 @@ pub(crate) struct Example {
     pub(crate) lacks: &'static [&'static str],
 }
 
-/// What most examples are applied to.
+/// The base of most examples.
 const QUICK_START: &[&str] = &["kubernetes/quickstart.yaml"];
 
-/// Whom the quick start's route leads to.
+/// The request that the quick start's route serves.
 const QUICKLY: &[Ask] = &[QUICK];
 const QUICK: Ask = Http(80, "www.example.com", "/", "default/backend");
 
 const ACCESS_LOG: &str = "PC0352 spec.telemetry.accessLog";
-/// What its documentation installs by a chart.
+/// The collector, which its documentation installs with a chart, is missing.
 const NO_COLLECTOR: &str = "PC0362 spec.telemetry";
 const METRICS: &str = "PC0352 spec.telemetry.metrics";
 const TRACING: &str = "PC0352 spec.telemetry.tracing";
@@ -37,7 +37,7 @@ const OWN_CONFIGURATION: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy
 /// Its target is closed.
 const SECURITY_POLICY: &str = "PC0253 SecurityPolicy is not enforced yet";
 
-/// An example that is applied to the quick start, whose route serves on.
+/// An example that is applied on top of the quick start, whose route must still be served.
 const fn quick(file: &'static str, lacks: &'static [&'static str]) -> Example {
     Example { lacks, after: QUICK_START, ..alone(file, QUICKLY) }
 }
@@ -137,7 +137,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
         asks: &[Tls(6443, "passthrough.example.com")],
         ..quick("kubernetes/tls-passthrough.yaml", &[])
     },
-    // A TLS listener takes TLSRoutes alone; and the certificate is not in the file.
+    // A TLS listener only accepts TLSRoutes, and the certificate is not in the file.
     Example {
         lacks: &["PC0402 ", "PC0601 Secret default/example-cert does not exist"],
         ..alone("kubernetes/tls-termination.yaml", &[])
@@ -172,7 +172,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
 
 const CALL: &[Ask] = &[Grpc(80, "grpc-example.com", "default/yages")];
 
-/// As "TLS Passthrough" has it patched into the Gateway; and where the Service leads to.
+/// The Gateway as the "TLS Passthrough" task patches it, and the Service's endpoint.
 const TLS_GATEWAY: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -191,7 +191,7 @@ ports: [{port: 8443}]
 endpoints: [{addresses: [127.0.0.1]}]
 ";
 
-/// As "UDP Routing" has it.
+/// From the "UDP Routing" task.
 const UDP_ROUTE: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -208,7 +208,7 @@ spec:
   rules: [{backendRefs: [{name: coredns, port: 53}]}]
 ";
 
-/// The one that the route names.
+/// The Service that the route refers to.
 const ZONE_AWARE_SERVICE: &str = "
 apiVersion: v1
 kind: Service

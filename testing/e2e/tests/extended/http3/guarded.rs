@@ -13,16 +13,16 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::*;
 
-/// How long anything may take.
+/// The request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[test]
-fn client_certificates_are_asked_for() {
+fn client_certificates_are_required() {
     client_certificates(&[]);
 }
 
 #[test]
-fn envoy_asks_for_client_certificates() {
+fn envoy_requires_client_certificates() {
     if let Some(envoy) = portcullis_envoy::for_test() {
         client_certificates(&["--envoy".to_owned(), envoy.display().to_string()]);
     }

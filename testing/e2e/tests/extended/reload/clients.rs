@@ -17,25 +17,25 @@ use tokio_rustls::TlsConnector;
 use crate::reload::versions::{Aspect, History};
 use crate::reload::world::{BACKENDS, HOST, World};
 
-/// What the connections speak.
+/// The connections' protocol.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protocol {
-    /// HTTP/1.1 in plaintext.
+    /// Plaintext HTTP/1.1.
     Http1,
     /// HTTP/2 over TLS.
     Http2OverTls,
 }
 
-/// Between a response and the next request of a connection, so that the machine has room for the changes.
+/// The pause between a response and the next request, which leaves CPU time for the reloads.
 const PAUSE: Duration = Duration::from_millis(4);
-/// Failures that are kept to be shown.
+/// The number of failures kept for the report.
 const SHOWN: usize = 10;
 
-/// What the connections saw.
+/// The connections' results.
 pub(crate) struct Seen {
     /// Correct responses.
     pub(crate) answers: u64,
-    /// The first wrong or missing ones.
+    /// The first wrong or missing responses.
     pub(crate) failures: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ struct Response {
 }
 
 impl Load {
-    /// Opens the connections; returns once each has its first response.
+    /// Opens the connections and waits until each has its first response.
     pub(crate) fn start(
         protocol: Protocol,
         connections: usize,
@@ -105,7 +105,7 @@ impl Load {
         Load { shared, thread }
     }
 
-    /// Ends the load and says what was seen.
+    /// Stops the load and returns the results.
     pub(crate) fn stop(self) -> Seen {
         self.shared.over.store(true, Ordering::Relaxed);
         self.thread.join().unwrap();

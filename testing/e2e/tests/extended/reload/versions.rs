@@ -3,18 +3,18 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-/// What changes under load and shows in a response.
+/// The changing parts that are visible in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aspect {
     /// The route's response header.
     Route,
-    /// The endpoint that answers.
+    /// The endpoint that responds.
     Endpoint,
 }
 
 #[derive(Default)]
 struct Version {
-    /// Just before the file that brings it was renamed into place.
+    /// Just before its file was renamed into place.
     written: Option<Instant>,
     /// When its successor was first seen served.
     superseded: Option<Instant>,
@@ -50,7 +50,7 @@ impl History {
         }
     }
 
-    /// Why a response is wrong for a request of this time, if it is: no version that fits it was valid then.
+    /// Why a response is wrong, if no matching version was valid between the request and the response.
     pub(crate) fn fault(
         &self,
         aspect: Aspect,

@@ -40,11 +40,11 @@ fn resources(backend: SocketAddr) -> String {
     )
 }
 
-/// A connection of either sort.
+/// A plaintext or TLS connection.
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
-/// The WebSocket of this number: each second one is over TLS.
+/// Opens the nth WebSocket. Every second one uses TLS.
 fn open(world: &World, number: usize) -> WebSocket<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = if number.is_multiple_of(2) {
         Box::new(connect(world.http()))
@@ -72,7 +72,7 @@ fn idle_websockets_survive_unrelated_changes() {
     let _alone = world::alone();
     let mut world = World::start(Arc::new(History::default()));
     world.write("websockets.yaml", &resources(backend()));
-    world.make(Change::Bystander); // so that the file before it is served, too
+    world.make(Change::Bystander); // ensures that the previous file is served too
     let mut sockets: Vec<_> = (0..WEBSOCKETS).map(|number| open(&world, number)).collect();
     for (number, socket) in sockets.iter_mut().enumerate() {
         assert!(answers(socket, format!("{number} before")), "{number}");

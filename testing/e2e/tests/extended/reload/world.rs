@@ -29,9 +29,9 @@ pub(crate) enum Change {
     Endpoint,
     /// The certificate of the listener.
     Certificate,
-    /// The listener beside it, on its port, comes or goes; the Gateway under load is rewritten.
+    /// Another listener on the same port is added or removed, which rewrites the Gateway under load.
     Listener,
-    /// A route of another host comes or goes.
+    /// A route for another host is added or removed.
     Bystander,
 }
 
@@ -94,12 +94,12 @@ impl World {
         world
     }
 
-    /// Where it listens in plaintext.
+    /// The plaintext listener's address.
     pub(crate) fn http(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.http))
     }
 
-    /// Where it listens with TLS.
+    /// The TLS listener's address.
     pub(crate) fn https(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.https))
     }
