@@ -199,7 +199,7 @@ impl Standalone {
         };
         sockets.extend(taken.sockets);
         let inherited = Inherited::new(sockets).map_err(unusable)?;
-        Ok((Some(taken.predecessor), inherited.identified(taken.identity)))
+        Ok((Some(taken.predecessor), inherited.with_quic_identity(taken.identity)))
     }
 
     /// Once this process serves: signals readiness, releases the previous process, and listens for the next one.
@@ -210,7 +210,7 @@ impl Standalone {
     ) -> Result<Option<TakeoverListener>, FatalError> {
         systemd::serving();
         if let Some(predecessor) = predecessor {
-            proxy.succeed(predecessor.release(&proxy.quic_addresses()).await);
+            proxy.take_over_quic(predecessor.release(&proxy.quic_addresses()).await);
             proxy.close_unclaimed();
         }
         self.takeover.as_deref().map(TakeoverListener::listen).transpose()

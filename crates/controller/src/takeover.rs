@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_proxy::{Estate, Identity, NoEstate, ProxyHandle};
+use portcullis_proxy::{DrainingRelays, HandoverError, Identity, ProxyHandle};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::timeout;
@@ -77,21 +77,21 @@ fn request_failed(path: &Path, error: &io::Error) -> FatalError {
 impl Predecessor {
     /// Reports that this process is serving, with its QUIC addresses, and waits until the old process has released
     /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
-    pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> Estate {
+    pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> DrainingRelays {
         let left = timeout(MESSAGE_TIMEOUT, async {
             self.0.write_all(&[SERVING]).await?;
             message::write(&mut self.0, &serde_json::to_vec(quic)?).await?;
             let (payload, ends) = message::receive(&mut self.0).await?;
-            Estate::from_parts(&payload, ends).map_err(io::Error::other)
+            DrainingRelays::from_parts(&payload, ends).map_err(io::Error::other)
         });
         match left.await {
-            Ok(Ok(estate)) => return estate,
+            Ok(Ok(relays)) => return relays,
             Ok(Err(error)) => {
                 tracing::warn!(%error, "the old process did not confirm the takeover");
             }
             Err(_) => tracing::warn!("timed out waiting for the old process to confirm the takeover"),
         }
-        Estate::default()
+        DrainingRelays::default()
     }
 }
 
@@ -149,18 +149,18 @@ impl TakeoverListener {
                 "it uses a different takeover protocol version",
             ));
         }
-        let bequest = proxy.bequest()?;
-        let identity = serde_json::to_vec(&bequest.identity)?;
-        let given = message::send(&mut stream, &identity, &bequest.sockets);
+        let handover = proxy.prepare_handover()?;
+        let identity = serde_json::to_vec(&handover.identity)?;
+        let given = message::send(&mut stream, &identity, &handover.sockets);
         timeout(MESSAGE_TIMEOUT, given).await.map_err(late)??;
         if timeout(STARTUP_TIMEOUT, stream.read_u8()).await.map_err(late)?? != SERVING {
             return Err(io::ErrorKind::InvalidData.into());
         }
         let quic = timeout(MESSAGE_TIMEOUT, message::read(&mut stream)).await.map_err(late)??;
         let quic: Vec<SocketAddr> = serde_json::from_slice(&quic)?;
-        let estate = proxy.leave(bequest, &quic).into_parts();
+        let relays = proxy.complete_handover(handover, &quic).into_parts();
         self.leave();
-        if let Err(error) = send_relays(&mut stream, estate).await {
+        if let Err(error) = send_relays(&mut stream, relays).await {
             tracing::warn!(%error, "cannot hand over HTTP/3 connections to the new process");
         }
         Ok(())
@@ -175,8 +175,8 @@ impl TakeoverListener {
 /// Sends the new process, which is now serving, the relays that forward QUIC packets to this one.
 async fn send_relays(
     stream: &mut UnixStream,
-    estate: Result<(Vec<u8>, Vec<OwnedFd>), NoEstate>,
+    relays: Result<(Vec<u8>, Vec<OwnedFd>), HandoverError>,
 ) -> io::Result<()> {
-    let (payload, ends) = estate.map_err(io::Error::other)?;
+    let (payload, ends) = relays.map_err(io::Error::other)?;
     timeout(MESSAGE_TIMEOUT, message::send(stream, &payload, &ends)).await?
 }

@@ -17,7 +17,9 @@ use crate::inherited::{Inherited, share};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
 use crate::proxy::Report;
-use crate::quic::{Bequest, EndpointSetup, Estate, Identity, Keys, PortState, PreparedPort, Sockets};
+use crate::quic::{
+    DrainingRelays, EndpointSetup, HandoverState, Identity, Keys, PortState, PreparedPort, Sockets,
+};
 use crate::runtime::{Command, WorkerHandle};
 use crate::shared::{Phase, Shared};
 use crate::tables::{Builder, Config, ServedPort};
@@ -211,12 +213,12 @@ impl Control {
     }
 
     /// What a new process needs to start serving.
-    pub(crate) fn bequest(&self) -> io::Result<Bequest> {
+    pub(crate) fn prepare_handover(&self) -> io::Result<HandoverState> {
         let state = self.state();
         let bound = || state.bindings.values().flatten();
         let sockets = bound().flat_map(|bound| &bound.sockets).map(OwnedFd::try_clone);
         let quic = bound().filter_map(|bound| Some((bound.local, bound.quic.as_ref()?)));
-        Ok(Bequest {
+        Ok(HandoverState {
             sockets: sockets.collect::<io::Result<_>>()?,
             identity: state.quic.successor(),
             ports_to_hand_over: quic
@@ -226,8 +228,8 @@ impl Control {
     }
 
     /// Hands over the QUIC ports that the new process serves.
-    pub(crate) fn hand_over_quic(&self, bequest: Bequest, served: &[SocketAddr]) -> Estate {
-        Estate::of(bequest.ports_to_hand_over, &self.state().quic, served)
+    pub(crate) fn hand_over_quic(&self, handover: HandoverState, served: &[SocketAddr]) -> DrainingRelays {
+        DrainingRelays::of(handover.ports_to_hand_over, &self.state().quic, served)
     }
 
     /// The addresses that serve QUIC.
@@ -238,8 +240,8 @@ impl Control {
     }
 
     /// Starts receiving on all QUIC ports, forwarding to the previous processes where they still have connections.
-    pub(crate) fn take_over_quic(&self, estate: Estate) {
-        let (mut state, mut ports) = (self.state(), estate.by_port());
+    pub(crate) fn take_over_quic(&self, relays: DrainingRelays) {
+        let (mut state, mut ports) = (self.state(), relays.by_port());
         state.awaits_handover = false;
         for bound in state.bindings.values().flatten() {
             if let Some(quic) = &bound.quic {

@@ -52,9 +52,9 @@ impl Inherited {
     }
 
     /// Sets the QUIC identity from the previous process, which keeps receiving QUIC packets until
-    /// [`crate::ProxyHandle::succeed`].
+    /// [`crate::ProxyHandle::take_over_quic`].
     #[must_use]
-    pub fn identified(self, identity: Identity) -> Inherited {
+    pub fn with_quic_identity(self, identity: Identity) -> Inherited {
         Inherited { identity: Some(identity), ..self }
     }
 

@@ -16,7 +16,7 @@ use crate::control::{Control, ControlThread};
 use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions};
-use crate::quic::{Bequest, Estate};
+use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{Phase, Shared};
 
 /// How often a draining proxy checks for open connections.
@@ -108,7 +108,7 @@ impl ProxyHandle {
 
     /// Counts a configuration message from a controller: its bytes, its resources, and how many of those were
     /// rejected.
-    pub fn count_taken(&self, bytes: u64, resources: u64, refused: u64) {
+    pub fn count_xds_message(&self, bytes: u64, resources: u64, refused: u64) {
         self.shared.xds.add(bytes, resources, refused);
     }
 
@@ -119,14 +119,14 @@ impl ProxyHandle {
     }
 
     /// Prepares a handover to a new process. Both processes may use the sockets, except those of QUIC, on which
-    /// only this one receives until [`ProxyHandle::leave`].
+    /// only this one receives until [`ProxyHandle::complete_handover`].
     ///
     /// If file descriptors cannot be allocated.
-    pub fn bequest(&self) -> io::Result<Bequest> {
-        let mut bequest = self.control.bequest()?;
+    pub fn prepare_handover(&self) -> io::Result<HandoverState> {
+        let mut handover = self.control.prepare_handover()?;
         let admin = self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner);
-        bequest.sockets.extend(admin.as_ref().map(TcpListener::try_clone).transpose()?.map(OwnedFd::from));
-        Ok(bequest)
+        handover.sockets.extend(admin.as_ref().map(TcpListener::try_clone).transpose()?.map(OwnedFd::from));
+        Ok(handover)
     }
 
     /// The addresses on which this process serves QUIC, or will after the handover.
@@ -136,8 +136,8 @@ impl ProxyHandle {
     }
 
     /// Starts receiving on the QUIC ports, and forwards packets of existing connections to the previous processes.
-    pub fn succeed(&self, estate: Estate) {
-        self.control.take_over_quic(estate);
+    pub fn take_over_quic(&self, relays: DrainingRelays) {
+        self.control.take_over_quic(relays);
     }
 
     /// Closes inherited sockets that no listener uses; otherwise clients would connect to them and hang.
@@ -150,12 +150,12 @@ impl ProxyHandle {
     ///
     /// UDP flows continue as long as their endpoints send; further client datagrams start new flows in the new
     /// process. QUIC connections continue until they close, with their packets forwarded by the new process.
-    pub fn leave(&self, bequest: Bequest, quic: &[SocketAddr]) -> Estate {
-        let estate = self.control.hand_over_quic(bequest, quic);
+    pub fn complete_handover(&self, handover: HandoverState, quic: &[SocketAddr]) -> DrainingRelays {
+        let relays = self.control.hand_over_quic(handover, quic);
         self.shared.leave();
         self.control_thread.close_admin();
         self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner).take();
-        estate
+        relays
     }
 
     /// Reopens the access log files after rotation. Returns false if there are none.

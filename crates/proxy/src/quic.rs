@@ -27,5 +27,5 @@ pub(crate) use identity::Keys;
 pub(crate) use port_state::PortState;
 pub(crate) use socket::Sockets;
 
-pub use handover::{Bequest, Estate, NoEstate};
+pub use handover::{DrainingRelays, HandoverError, HandoverState};
 pub use identity::Identity;

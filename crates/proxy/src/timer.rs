@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_that_follow_each_other_take_one_place_and_inherit_no_deadline() {
+    fn successive_timers_reuse_one_entry_without_its_deadline() {
         on_a_worker(async |wheel| {
             (0..1000).for_each(|_| wheel.timer().set(Duration::from_millis(5)));
             assert_eq!(wheel.buckets.borrow().values().map(Vec::len).sum::<usize>(), 1);

@@ -125,7 +125,7 @@ impl Taker for Updates {
             tracing::warn!(?kind, name, "rejected a resource and kept its previous version: {why}");
         }
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-        self.proxy.count_taken(count(bytes), count(resources), count(refused.len()));
+        self.proxy.count_xds_message(count(bytes), count(resources), count(refused.len()));
         refused
     }
 }

@@ -24,7 +24,7 @@ use batch::{Batch, Buffer};
 use flow::Flow;
 use socket::{Peer, Socket};
 
-pub use table::{Begun, FlowTable, FlowsFull};
+pub use table::{FlowInsertion, FlowTable, FlowsFull};
 
 /// The number of reads before the task yields.
 const READS_PER_YIELD: usize = 64;
@@ -140,16 +140,16 @@ impl Flows {
     fn begin(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
         let listener = self.listener()?;
         let make = || Rc::new(Flow::new(&self.worker));
-        let begun = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
-        let Ok(begun) = begun else {
+        let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());
+        let Ok(inserted) = inserted else {
             self.worker.metrics.refused(Reason::FlowLimit);
             return None;
         };
-        if let Some(displaced) = begun.displaced {
+        if let Some(displaced) = inserted.displaced {
             displaced.end(Reason::FlowLimit);
         }
-        tokio::task::spawn_local(flow::run(Rc::clone(self), peer, Rc::clone(&begun.flow), listener));
-        Some(begun.flow)
+        tokio::task::spawn_local(flow::run(Rc::clone(self), peer, Rc::clone(&inserted.flow), listener));
+        Some(inserted.flow)
     }
 
     fn forget(&self, peer: &Peer, flow: &Rc<Flow>) {

@@ -251,7 +251,7 @@ mod tests {
 
     /// RFC 9000 §5.1: the IDs of one connection must not be linkable.
     #[test]
-    fn ids_of_a_worker_have_nothing_in_common() {
+    fn ids_of_a_worker_are_unlinkable() {
         let mut generator = Generator::new(key(1), Owner { generation: 1, worker: 3 });
         let ids: Vec<_> = (0..64).map(|_| generator.generate_cid()).collect();
         for byte in 0..LENGTH {

@@ -11,7 +11,7 @@ use super::predecessors::{Predecessors, RelayInfo, Relays};
 use super::relay::Pair;
 
 /// What a new process needs to start serving. Nothing is lost if it fails to start.
-pub struct Bequest {
+pub struct HandoverState {
     /// Duplicates of all listener sockets and of the admin socket.
     pub sockets: Vec<OwnedFd>,
     /// The new process's QUIC identity.
@@ -34,11 +34,11 @@ impl PreparedPort {
 
 /// The relays over which a new process forwards QUIC packets to the processes that are draining.
 #[derive(Debug, Default)]
-pub struct Estate(Vec<Relays>);
+pub struct DrainingRelays(Vec<Relays>);
 
 /// Why relays cannot be serialized or restored.
 #[derive(Debug, thiserror::Error)]
-pub enum NoEstate {
+pub enum HandoverError {
     /// Their description is invalid.
     #[error(transparent)]
     Unreadable(#[from] serde_json::Error),
@@ -47,36 +47,40 @@ pub enum NoEstate {
     Sockets(usize),
 }
 
-impl Estate {
+impl DrainingRelays {
     /// Hands over the ports in `served`, and keeps receiving on the others.
-    pub(crate) fn of(ports_to_hand_over: Vec<PreparedPort>, keys: &Keys, served: &[SocketAddr]) -> Estate {
+    pub(crate) fn of(
+        ports_to_hand_over: Vec<PreparedPort>,
+        keys: &Keys,
+        served: &[SocketAddr],
+    ) -> DrainingRelays {
         let left = ports_to_hand_over.into_iter().filter(|port| served.contains(&port.address));
         let relays =
             left.flat_map(|port| port.port_state.hand_over(port.pairs, port.address, keys.generation));
-        Estate(relays.collect())
+        DrainingRelays(relays.collect())
     }
 
     /// Splits the relays into a description and their sockets, whose order matters.
     ///
     /// If the description cannot be serialized.
-    pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), NoEstate> {
+    pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), HandoverError> {
         let info: Vec<&RelayInfo> = self.0.iter().map(|relays| &relays.info).collect();
         let info = serde_json::to_vec(&info)?;
         Ok((info, self.0.into_iter().flat_map(|relays| relays.ends).collect()))
     }
 
-    /// The inverse of [`Estate::into_parts`].
+    /// The inverse of [`DrainingRelays::into_parts`].
     ///
     /// If the description is invalid or does not match the sockets.
-    pub fn from_parts(info: &[u8], sockets: Vec<OwnedFd>) -> Result<Estate, NoEstate> {
+    pub fn from_parts(info: &[u8], sockets: Vec<OwnedFd>) -> Result<DrainingRelays, HandoverError> {
         let all: Vec<RelayInfo> = serde_json::from_slice(info)?;
         let (number, mut rest) = (sockets.len(), sockets.into_iter());
         let relays = all.into_iter().map(|info| {
             let ends: Vec<OwnedFd> = rest.by_ref().take(info.workers).collect();
             (ends.len() == info.workers).then_some(Relays { info, ends })
         });
-        let relays = relays.collect::<Option<_>>().ok_or(NoEstate::Sockets(number))?;
-        if rest.next().is_some() { Err(NoEstate::Sockets(number)) } else { Ok(Estate(relays)) }
+        let relays = relays.collect::<Option<_>>().ok_or(HandoverError::Sockets(number))?;
+        if rest.next().is_some() { Err(HandoverError::Sockets(number)) } else { Ok(DrainingRelays(relays)) }
     }
 
     /// Groups the relays by port.
@@ -102,17 +106,17 @@ mod tests {
             PreparedPort::prepare(address(1), &taken).unwrap(),
             PreparedPort::prepare(address(2), &kept).unwrap(),
         ];
-        let estate = Estate::of(ports_to_hand_over, &keys, &[address(1), address(3)]);
+        let draining = DrainingRelays::of(ports_to_hand_over, &keys, &[address(1), address(3)]);
         assert!(taken.is_handed_over() && !kept.is_handed_over());
-        let (info, mut sockets) = estate.into_parts().unwrap();
+        let (info, mut sockets) = draining.into_parts().unwrap();
         assert_eq!(sockets.len(), 2);
-        let whole = Estate::from_parts(&info, std::mem::take(&mut sockets)).unwrap();
+        let whole = DrainingRelays::from_parts(&info, std::mem::take(&mut sockets)).unwrap();
         let again = whole.into_parts().unwrap();
         assert_eq!((&again.0, again.1.len()), (&info, 2));
-        let ports = Estate::from_parts(&info, again.1).unwrap().by_port();
+        let ports = DrainingRelays::from_parts(&info, again.1).unwrap().by_port();
         assert_eq!(ports.keys().collect::<Vec<_>>(), [&address(1)]);
-        assert!(matches!(Estate::from_parts(&info, Vec::new()), Err(NoEstate::Sockets(0))));
-        assert!(matches!(Estate::from_parts(b"?", Vec::new()), Err(NoEstate::Unreadable(_))));
+        assert!(matches!(DrainingRelays::from_parts(&info, Vec::new()), Err(HandoverError::Sockets(0))));
+        assert!(matches!(DrainingRelays::from_parts(b"?", Vec::new()), Err(HandoverError::Unreadable(_))));
     }
 
     /// After two handovers, the newest process reaches both predecessors.
@@ -121,22 +125,22 @@ mod tests {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let mut keys = Keys::of(Identity::random().unwrap()).unwrap();
         let mut junctions = vec![PortState::of(2, false)];
-        let mut estate = Estate::default();
+        let mut draining = DrainingRelays::default();
         let mut lengths = Vec::new();
         for workers in [1, 3, 2] {
             let port_state = junctions.last().unwrap().clone();
             let ports_to_hand_over = vec![PreparedPort::prepare(address, &port_state).unwrap()];
-            estate = Estate::of(ports_to_hand_over, &keys, &[address]);
-            let (info, sockets) = estate.into_parts().unwrap();
+            draining = DrainingRelays::of(ports_to_hand_over, &keys, &[address]);
+            let (info, sockets) = draining.into_parts().unwrap();
             lengths.push(sockets.len());
-            estate = Estate::from_parts(&info, sockets).unwrap();
+            draining = DrainingRelays::from_parts(&info, sockets).unwrap();
             let next = PortState::of(workers, true);
-            next.begin(estate.by_port().remove(&address).unwrap());
+            next.begin(draining.by_port().remove(&address).unwrap());
             junctions.push(next);
             keys = Keys::of(keys.successor()).unwrap();
-            estate = Estate::default();
+            draining = DrainingRelays::default();
         }
-        assert!(estate.0.is_empty());
+        assert!(draining.0.is_empty());
         assert_eq!(lengths, [2, 2 + 1, 2 + 1 + 3]);
     }
 }

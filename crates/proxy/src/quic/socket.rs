@@ -302,7 +302,7 @@ impl AsyncUdpSocket for Socket {
 mod tests {
     use super::*;
     use crate::quic::PreparedPort;
-    use crate::quic::handover::Estate;
+    use crate::quic::handover::DrainingRelays;
     use crate::quic::identity::{Identity, Keys};
 
     /// A new binary may have more or fewer workers than the old one had.
@@ -345,9 +345,10 @@ mod tests {
         let old = Keys::of(Identity::random().unwrap()).unwrap();
         let keys = Keys::of(old.successor()).unwrap();
         let port_state = PortState::of(2, false);
-        let estate = Estate::of(vec![PreparedPort::prepare(address, &port_state).unwrap()], &old, &[address]);
+        let draining =
+            DrainingRelays::of(vec![PreparedPort::prepare(address, &port_state).unwrap()], &old, &[address]);
         let (predecessors, mut initial_ids) =
-            (estate.by_port().remove(&address).unwrap(), InitialIds::default());
+            (draining.by_port().remove(&address).unwrap(), InitialIds::default());
         let socket = socket(&keys, false);
         let mut target = |datagram: &[u8]| socket.target(&predecessors, &mut initial_ids, datagram);
         let to_old = |worker| Target::Predecessors(predecessors.of(Owner { generation: 0, worker }).unwrap());
@@ -357,9 +358,9 @@ mod tests {
         assert!(target(&short(&keys, 0, 1)) == to_old(1));
         assert!(
             target(&short(&keys, 255, 0)) == Target::Here,
-            "nothing is left of that process: the client is told"
+            "that process has exited, so the client gets a stateless reset"
         );
-        assert!(target(&short(&keys, 2, 0)) == Target::Discard, "a later process knows what to say of it");
+        assert!(target(&short(&keys, 2, 0)) == Target::Discard, "a newer process handles it");
         assert!(target(b"") == Target::Here);
     }
 

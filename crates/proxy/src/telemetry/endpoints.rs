@@ -1,4 +1,4 @@
-//! The endpoints as the admin endpoint lists them: where requests may go now, and where not.
+//! The admin endpoint's report of which endpoints currently take requests.
 
 use portcullis_model::{EndpointState, EndpointsKey, Transport};
 use serde::{Deserialize, Serialize};
@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use crate::shared::Shared;
 use crate::upstream::EndpointStatus;
 
-/// What `/endpoints` of the admin endpoint says, in JSON: all backends that rules lead to.
+/// The JSON body of `/endpoints`: every backend that a rule uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointsReport {
-    /// In the order of their names.
+    /// Sorted by name.
     pub backends: Vec<ReportedBackend>,
 }
 
-/// A backend, and where its instances are.
+/// A backend and its endpoints.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedBackend {
     /// `Service` or `Backend`.
@@ -27,11 +27,11 @@ pub struct ReportedBackend {
     pub port: Option<u16>,
     /// `TCP` or `UDP`.
     pub protocol: String,
-    /// In the order of their addresses.
+    /// Sorted by address.
     pub endpoints: Vec<ReportedEndpoint>,
 }
 
-/// An instance of a backend.
+/// An endpoint of a backend.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReportedEndpoint {
@@ -39,12 +39,12 @@ pub struct ReportedEndpoint {
     pub address: String,
     /// `ready` or `draining`.
     pub state: String,
-    /// Whether requests go there now.
+    /// Whether it currently takes requests.
     pub used: bool,
-    /// For how many more seconds it is shut out.
+    /// The remaining time of its ejection, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ejected_for_seconds: Option<u64>,
-    /// Whether its share still grows.
+    /// Whether it is in slow start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub slow_start: bool,
 }

@@ -120,7 +120,7 @@ impl Record {
         }
         if let Some(log_context) = &self.log_context {
             with_exporter(worker, |exporter| {
-                worker.shared.logs.write(&self.entry(), &log_context.capture, exporter)
+                worker.shared.logs.write(&self.entry(), &log_context.capture, exporter);
             });
         }
     }

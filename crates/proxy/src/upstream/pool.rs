@@ -416,7 +416,7 @@ mod tests {
     /// Data on an idle connection would be taken for the next response. The test awaits nothing, so only the kernel
     /// knows of the data, not the reactor.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_connection_on_which_the_endpoint_spoke_unasked_is_not_reused() {
+    async fn a_connection_with_unsolicited_data_is_not_reused() {
         let (pools, endpoint, mut other) = pooled().await;
         let reused = pools.reuse_idle(&endpoint).expect("it is idle");
         pools.give_back(&endpoint, reused);

@@ -19,7 +19,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use portcullis_model::{BindAddress, Model, Transport};
-use portcullis_proxy::{Drain, Estate, Inherited, Limits, Proxy, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{Drain, DrainingRelays, Inherited, Limits, Proxy, ProxyHandle, ProxyOptions, Report};
 
 pub(crate) use backend::{Backend, fields};
 pub(crate) use client::Client;
@@ -78,14 +78,15 @@ impl Running {
     /// Starts a successor that takes over this proxy's sockets. They share a port, so this one must have a port
     /// offset.
     pub(crate) fn succeeded_by(&self, gateway: &Gateway, options: ProxyOptions) -> Running {
-        let mut bequest = self.proxy.bequest().unwrap();
-        let sockets = std::mem::take(&mut bequest.sockets);
-        let inherited = Inherited::new(sockets).unwrap().identified(bequest.identity.clone());
+        let mut handover = self.proxy.prepare_handover().unwrap();
+        let sockets = std::mem::take(&mut handover.sockets);
+        let inherited = Inherited::new(sockets).unwrap().with_quic_identity(handover.identity.clone());
         let (proxy, reports) = Proxy::start(options, inherited).unwrap();
         let mut next = Running { proxy, reports, bound: Vec::new() };
         next.apply(&gateway.model());
-        let (said, ends) = self.proxy.leave(bequest, &next.proxy.quic_addresses()).into_parts().unwrap();
-        next.proxy.succeed(Estate::from_parts(&said, ends).unwrap());
+        let (said, ends) =
+            self.proxy.complete_handover(handover, &next.proxy.quic_addresses()).into_parts().unwrap();
+        next.proxy.take_over_quic(DrainingRelays::from_parts(&said, ends).unwrap());
         next.proxy.close_unclaimed();
         next
     }

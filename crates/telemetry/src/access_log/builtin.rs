@@ -203,7 +203,7 @@ mod tests {
 
     /// Client input can neither break a line nor reach a terminal unescaped.
     #[test]
-    fn what_a_client_sends_is_escaped() {
+    fn client_input_is_escaped() {
         let line = text(&entry());
         assert!(line.contains(r#"192.0.2.1:5000 "GET a.test/\u{1b}\"x" 404 no_rule"#), "{line}");
         assert!(!line.contains(['\u{1b}', '\u{7}', '\n']));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_a_field_for_each_question() {
+    fn json_has_the_expected_fields() {
         let line: serde_json::Value = serde_json::from_str(&json(&entry())).unwrap();
         assert_eq!(line["protocol"], "HTTP/2");
         assert_eq!(line["reason"], "no_rule");

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_a_field_for_each_question() {
+    fn json_has_the_expected_fields() {
         let line: serde_json::Value = serde_json::from_str(&json(&entry(&listener()))).unwrap();
         assert_eq!(line["protocol"], "tls");
         assert_eq!(line["server_name"], "a\u{1b}\n\"b");

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_is_read_by_the_letter() {
+    fn a_header_is_parsed_strictly() {
         let (trace, span) = ("000000000000000000000000000000ab", "00000000000000cd");
         let read = |header: String| SpanContext::read(header.as_bytes());
         let known = |sampled| Some(SpanContext { trace: 0xab, span: 0xcd, sampled });
@@ -65,7 +65,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(trace in 1..=u128::MAX, span in 1..=u64::MAX, sampled: bool) {
+        fn formatting_and_parsing_round_trip(trace in 1..=u128::MAX, span in 1..=u64::MAX, sampled: bool) {
             let context = SpanContext { trace, span, sampled };
             prop_assert_eq!(SpanContext::read(context.to_string().as_bytes()), Some(context));
         }

@@ -15,7 +15,7 @@ pub struct FlowTable<K, F> {
     flows: HashMap<K, Numbered<F>, foldhash::fast::RandomState>,
     /// Candidates for eviction, oldest first. Some may since have ended or received a reply.
     unanswered: VecDeque<(K, u64)>,
-    begun: u64,
+    inserted: u64,
 }
 
 /// A flow with a sequence number, which distinguishes it from other flows of the same client.
@@ -27,7 +27,7 @@ struct Numbered<F> {
 
 /// The result of inserting a flow.
 #[derive(Debug)]
-pub struct Begun<F> {
+pub struct FlowInsertion<F> {
     /// The new flow.
     pub flow: F,
     /// The flow that it evicted or replaced, which the caller must end.
@@ -43,7 +43,7 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     /// A table for this many flows.
     #[must_use]
     pub fn new(limit: usize) -> FlowTable<K, F> {
-        FlowTable { limit, flows: HashMap::default(), unanswered: VecDeque::new(), begun: 0 }
+        FlowTable { limit, flows: HashMap::default(), unanswered: VecDeque::new(), inserted: 0 }
     }
 
     /// The flow of a client.
@@ -78,18 +78,18 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
         client: K,
         make: impl FnOnce() -> F,
         has_reply: impl Fn(&F) -> bool,
-    ) -> Result<Begun<F>, FlowsFull> {
+    ) -> Result<FlowInsertion<F>, FlowsFull> {
         let own = self.flows.remove(&client).map(|own| own.flow);
         let displaced = if own.is_none() { self.make_room(&has_reply)? } else { own };
         let flow = make();
-        self.begun += 1;
-        self.flows.insert(client, Numbered { number: self.begun, flow: flow.clone() });
-        self.unanswered.push_back((client, self.begun));
+        self.inserted += 1;
+        self.flows.insert(client, Numbered { number: self.inserted, flow: flow.clone() });
+        self.unanswered.push_back((client, self.inserted));
         if self.unanswered.len() > self.limit.saturating_mul(2) {
             self.unanswered
                 .retain(|(client, number)| is_unanswered(&self.flows, client, *number, &has_reply));
         }
-        Ok(Begun { flow, displaced })
+        Ok(FlowInsertion { flow, displaced })
     }
 
     /// Removes a client's flow if `matches` matches it, and returns whether it did.
@@ -129,8 +129,8 @@ mod tests {
     use super::*;
 
     fn begin(table: &mut FlowTable<u8, u8>, client: u8, replied: &[u8]) -> Result<Option<u8>, FlowsFull> {
-        let begun = table.begin(client, || client, |flow| replied.contains(flow));
-        begun.map(|begun| begun.displaced)
+        let inserted = table.begin(client, || client, |flow| replied.contains(flow));
+        inserted.map(|inserted| inserted.displaced)
     }
 
     #[test]

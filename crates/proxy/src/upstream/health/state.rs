@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_holds_it() {
+    fn packing_round_trips() {
         for state in [
             HealthState::Healthy,
             HealthState::SlowStart { since: 0 },
@@ -88,7 +88,7 @@ mod tests {
 
     /// Ejected until 30 s, then ten seconds of slow start.
     #[test]
-    fn what_was_shut_out_comes_back_little_by_little() {
+    fn an_ejected_endpoint_returns_with_a_slow_start() {
         let ejected = HealthState::Ejected { until: 30_000 };
         assert_eq!(ejected.at(29_999, 10_000), ejected);
         let back = ejected.at(30_000, 10_000);
