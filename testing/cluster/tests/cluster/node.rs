@@ -36,17 +36,17 @@ async fn pods_are_run_as_a_kubelet_runs_them() {
             .await;
         },
         async {
-            volumes::every_kind_of_volume_is_there(&TestNamespace::new(&cluster, "volumes").await).await
+            volumes::every_kind_of_volume_is_there(&TestNamespace::new(&cluster, "volumes").await).await;
         },
         async {
-            probes::probes_decide_readiness_and_restarts(&TestNamespace::new(&cluster, "probes").await).await
+            probes::probes_decide_readiness_and_restarts(&TestNamespace::new(&cluster, "probes").await).await;
         },
         async {
-            containers::environment_and_arguments(&TestNamespace::new(&cluster, "environment").await).await
+            containers::environment_and_arguments(&TestNamespace::new(&cluster, "environment").await).await;
         },
         async { containers::init_containers_come_first(&TestNamespace::new(&cluster, "init").await).await },
         async {
-            containers::the_restart_policy_is_kept(&TestNamespace::new(&cluster, "restarts").await).await
+            containers::the_restart_policy_is_kept(&TestNamespace::new(&cluster, "restarts").await).await;
         },
         async {
             termination::a_pod_ends_with_its_process_or_its_grace(

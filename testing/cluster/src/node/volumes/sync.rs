@@ -64,7 +64,7 @@ pub(crate) async fn keep(run: &PodRun) {
                 run.set_preparation(Preparation::Ready);
             }
             Err(error) if whole => {
-                tracing::debug!(pod = %run.name, %error, "keeping the previous volume contents")
+                tracing::debug!(pod = %run.name, %error, "keeping the previous volume contents");
             }
             Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
         }
