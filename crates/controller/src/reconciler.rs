@@ -10,7 +10,7 @@ use std::sync::Arc;
 use portcullis_api::{Diagnostic, ObjectKey};
 use portcullis_files::SourceMap;
 use portcullis_model::{BindAddress, Model};
-use portcullis_resolve::{Engine, Governance, Resolver, Status};
+use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
 use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport};
 
 use crate::FatalError;
@@ -192,8 +192,8 @@ impl Reconciler {
     }
 
     /// The effective EnvoyProxy of a Gateway, in fleet mode.
-    pub(crate) fn governance(&self, gateway: &ObjectKey) -> Option<Governance> {
-        self.resolver.governance(&self.store, gateway)
+    pub(crate) fn fleet_settings(&self, gateway: &ObjectKey) -> Option<FleetSettings> {
+        self.resolver.fleet_settings(&self.store, gateway)
     }
 
     pub(crate) fn model(&self) -> Arc<Model> {

@@ -8,7 +8,7 @@ use portcullis_model::{
     CipherSuite, Curve, FilterKinds, LogSubject, SignatureScheme, TlsVersion, UpstreamScope,
 };
 
-use crate::envoy_proxy::{self, BootstrapJudge, FieldEffect};
+use crate::envoy_proxy::{self, BootstrapValidator, FieldEffect};
 use crate::listeners::Protocol;
 
 /// The `controllerName` of GatewayClasses that the native data plane serves.
@@ -84,7 +84,7 @@ pub struct Capabilities {
     /// addition to OpenTelemetry and gzip.
     pub every_telemetry_format: bool,
     /// Validates a modified bootstrap. `None` if the bootstrap cannot be modified.
-    pub bootstrap: Option<BootstrapJudge>,
+    pub bootstrap: Option<BootstrapValidator>,
     /// The effect of each EnvoyProxy field, by path below `spec`.
     pub envoy_proxy: BTreeMap<&'static str, FieldEffect>,
 }
@@ -281,12 +281,12 @@ impl Engine {
 
     /// Lets EnvoyProxies modify the bootstrap, subject to `validator`.
     #[must_use]
-    pub fn judging_bootstraps(mut self, judge: BootstrapJudge) -> Engine {
+    pub fn with_bootstrap_validator(mut self, validator: BootstrapValidator) -> Engine {
         let effect = match self.placement {
             Placement::Machine => FieldEffect::OfProcess,
             Placement::Fleets => FieldEffect::Takes,
         };
-        self.capabilities.bootstrap = Some(judge);
+        self.capabilities.bootstrap = Some(validator);
         self.capabilities.envoy_proxy.insert("bootstrap", effect);
         self
     }

@@ -22,7 +22,7 @@ mod settings;
 mod tracing;
 mod upstream_tls;
 
-pub use bootstrap::BootstrapJudge;
+pub use bootstrap::BootstrapValidator;
 pub use effect::FieldEffect;
 pub(crate) use effect::{envoy, in_fleets, native, of_process};
 pub(crate) use metric_sinks::metric_collectors;

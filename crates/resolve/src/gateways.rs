@@ -2,8 +2,8 @@
 
 mod addresses;
 mod client_certificate;
-mod effective_proxy;
 mod fleet;
+mod fleet_settings;
 mod groups;
 mod status;
 
@@ -21,9 +21,9 @@ use crate::namespaces::AllowedNamespaces;
 use crate::view::View;
 pub(crate) use addresses::{Addresses, Binding, Bound};
 pub(crate) use client_certificate::ClientCertificate;
-pub(crate) use effective_proxy::EffectiveEnvoyProxyOf;
-pub use effective_proxy::Governance;
 pub(crate) use fleet::FleetOf;
+pub use fleet_settings::FleetSettings;
+pub(crate) use fleet_settings::FleetSettingsOf;
 pub(crate) use groups::{Group, GroupOf, Relation};
 pub(crate) use status::{GatewayProgrammed, ProgrammedState, outcome};
 

@@ -19,6 +19,7 @@ mod ca_bundles;
 mod causes;
 mod certificates;
 mod client_validation;
+mod deprecated;
 mod engine;
 mod engine_rejections;
 mod envoy_proxy;
@@ -46,11 +47,12 @@ mod tls_options;
 mod view;
 
 pub use causes::{CAUSES, Cause};
+pub use deprecated::*;
 pub use engine::{Capabilities, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};
 pub use envoy_proxy::{
-    BootstrapJudge, FieldEffect, MetricCollector, process_metric_collectors, process_settings,
+    BootstrapValidator, FieldEffect, MetricCollector, process_metric_collectors, process_settings,
 };
-pub use gateways::Governance;
+pub use gateways::FleetSettings;
 pub use listeners::Protocol;
 pub use outcome::Status;
 pub use pattern_budget::PATTERN_BUDGET_BYTES;

@@ -15,7 +15,7 @@ use portcullis_store::{Bucket, Change, ChangeSet, ReportKey, Store};
 use crate::backends::EndpointsOf;
 use crate::engine::Engine;
 use crate::gateway_classes;
-use crate::gateways::{EffectiveEnvoyProxyOf, Governance};
+use crate::gateways::{FleetSettings, FleetSettingsOf};
 use crate::listeners::Served;
 use crate::memo::{Memo, NodeId};
 use crate::outcome::{Outcome, Status};
@@ -109,10 +109,10 @@ impl Resolver {
     /// The effective EnvoyProxy of a managed Gateway's fleet. `store` must be the one last resolved. `None` if the
     /// engine does not run in fleets.
     #[must_use]
-    pub fn governance(&self, store: &Store, gateway: &ObjectKey) -> Option<Governance> {
+    pub fn fleet_settings(&self, store: &Store, gateway: &ObjectKey) -> Option<FleetSettings> {
         let view = View::new(store, &self.engine, &self.memo);
-        let governance = view.get(&EffectiveEnvoyProxyOf { gateway: gateway.clone() });
-        (*governance).clone()
+        let fleet_settings = view.get(&FleetSettingsOf { gateway: gateway.clone() });
+        (*fleet_settings).clone()
     }
 
     /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings

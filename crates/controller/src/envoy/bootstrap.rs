@@ -4,7 +4,7 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::bootstrap::{Bootstrap, BootstrapType, JsonPatch};
 use portcullis_fleet::bootstrap::{MetricSink, Metrics};
 use portcullis_fleet::host::Options;
-use portcullis_resolve::{BootstrapJudge, Engine};
+use portcullis_resolve::{BootstrapValidator, Engine};
 use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
 use serde_json::Value;
 
@@ -15,7 +15,9 @@ pub fn engine() -> Engine {
 
 /// Makes `engine` reject an EnvoyProxy whose bootstrap is invalid.
 pub fn with_validation(engine: Engine) -> Engine {
-    engine.judging_bootstraps(BootstrapJudge(|wanted| changed(&default_bootstrap(), wanted).map(drop)))
+    engine.with_bootstrap_validator(BootstrapValidator(|wanted| {
+        changed(&default_bootstrap(), wanted).map(drop)
+    }))
 }
 
 /// The default bootstrap.

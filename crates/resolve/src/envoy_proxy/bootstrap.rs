@@ -11,24 +11,24 @@ use crate::finding::Finding;
 
 /// Checks that Envoy can start with a modified bootstrap. A program has only one, so all values compare equal.
 #[derive(Clone, Copy)]
-pub struct BootstrapJudge(pub fn(&Bootstrap) -> Result<(), String>);
+pub struct BootstrapValidator(pub fn(&Bootstrap) -> Result<(), String>);
 
-impl fmt::Debug for BootstrapJudge {
+impl fmt::Debug for BootstrapValidator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("BootstrapJudge")
+        f.write_str("BootstrapValidator")
     }
 }
 
-impl PartialEq for BootstrapJudge {
-    fn eq(&self, _: &BootstrapJudge) -> bool {
+impl PartialEq for BootstrapValidator {
+    fn eq(&self, _: &BootstrapValidator) -> bool {
         true
     }
 }
 
-impl Eq for BootstrapJudge {}
+impl Eq for BootstrapValidator {}
 
 /// Reports a bootstrap with which Envoy would not start.
-pub(super) fn findings(spec: &EnvoyProxySpec, validator: Option<BootstrapJudge>) -> Option<Finding> {
+pub(super) fn findings(spec: &EnvoyProxySpec, validator: Option<BootstrapValidator>) -> Option<Finding> {
     let error = validator?.0(spec.bootstrap.as_ref()?).err()?;
     Some(Finding::new(
         &PROXY_VALUE,

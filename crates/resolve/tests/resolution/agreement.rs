@@ -32,7 +32,7 @@ pub(crate) fn follow(
         // Queries between updates must not affect what is reported later.
         let from_nothing = Resolver::new(engine.clone(), &store);
         for gateway in store.keys(&Bucket::all(Kind::Gateway)) {
-            if resolver.governance(&store, gateway) != from_nothing.governance(&store, gateway) {
+            if resolver.fleet_settings(&store, gateway) != from_nothing.fleet_settings(&store, gateway) {
                 return Err(format!("{edit}: another governance of {gateway}"));
             }
         }

@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use portcullis_api::{Kind, constraints};
 use portcullis_model::UpstreamScope;
-use portcullis_resolve::{BootstrapJudge, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
+use portcullis_resolve::{BootstrapValidator, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
 use self::checked::{Admission, Checked, Checker};
@@ -26,7 +26,7 @@ const RICH: [&str; 2] = ["envoy_proxy.yaml", "envoy_proxy_in_kubernetes.yaml"];
 
 /// The engines by their names in the table.
 fn engines() -> [(&'static str, Checker); 5] {
-    let judged = |engine: Engine| engine.judging_bootstraps(BootstrapJudge(|_| Ok(())));
+    let judged = |engine: Engine| engine.with_bootstrap_validator(BootstrapValidator(|_| Ok(())));
     let anywhere = || UpstreamScope::Anywhere;
     let admission = Rc::new(Admission::default());
     let checker = |engine, controller| Checker::new(engine, controller, &admission);

@@ -82,15 +82,15 @@ impl FleetObjects {
         self.sends_metrics.set(false);
         let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
         let governed = |gateway: &ObjectKey| {
-            let governance = reconciler.governance(gateway)?;
-            if governance.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
+            let fleet_settings = reconciler.fleet_settings(gateway)?;
+            if fleet_settings.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
                 self.sends_metrics.set(true);
             }
-            let configured = metric_sinks::of(&governance.metric_collectors, &self.pod_settings.settings);
-            sinks.borrow_mut().insert(governance.fleet.clone(), configured);
+            let configured = metric_sinks::of(&fleet_settings.metric_collectors, &self.pod_settings.settings);
+            sinks.borrow_mut().insert(fleet_settings.fleet.clone(), configured);
             let settings =
-                governance.settings.map_or_else(EffectiveEnvoyProxy::Unusable, EffectiveEnvoyProxy::By);
-            Some((governance.fleet, settings))
+                fleet_settings.settings.map_or_else(EffectiveEnvoyProxy::Unusable, EffectiveEnvoyProxy::By);
+            Some((fleet_settings.fleet, settings))
         };
         let fleets = portcullis_cluster::FleetInputs {
             store: reconciler.store(),

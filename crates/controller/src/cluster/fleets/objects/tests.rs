@@ -87,7 +87,7 @@ fn pod_settings() -> PodSettings {
 /// The Deployment and the Envoy bootstrap of the fleet for these objects.
 fn made(objects: &str) -> (Value, Value) {
     let offline = in_fleets(objects);
-    let governance = offline.resolver.governance(&offline.store, &gateway()).unwrap();
+    let fleet_settings = offline.resolver.fleet_settings(&offline.store, &gateway()).unwrap();
     let fleet = Fleet {
         owner: gateway(),
         uid: "1".into(),
@@ -97,9 +97,9 @@ fn made(objects: &str) -> (Value, Value) {
         annotations: BTreeMap::new(),
         addresses: Vec::new(),
         ports: [].into(),
-        settings: governance.settings.unwrap(),
+        settings: fleet_settings.settings.unwrap(),
     };
-    let sinks = metric_sinks::of(&governance.metric_collectors, &Settings::default());
+    let sinks = metric_sinks::of(&fleet_settings.metric_collectors, &Settings::default());
     let supply = pod_settings().of(&fleet, sinks);
     let Program::Envoy(envoy) = &supply.program else { panic!("{supply:?}") };
     let bootstrap = serde_json::from_str(&envoy.bootstrap).unwrap();

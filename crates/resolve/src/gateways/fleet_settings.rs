@@ -12,7 +12,7 @@ use crate::view::View;
 
 /// The EnvoyProxy settings that apply to a Gateway's fleet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Governance {
+pub struct FleetSettings {
     /// The fleet: the Gateway itself, or the GatewayClass that merges its Gateways.
     pub fleet: ObjectKey,
     /// The merged EnvoyProxy spec, if there is one. On an error the fleet is left unchanged.
@@ -23,18 +23,18 @@ pub struct Governance {
 
 /// The effective EnvoyProxy of a managed Gateway. `None` if the engine does not run in fleets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct EffectiveEnvoyProxyOf {
+pub(crate) struct FleetSettingsOf {
     pub(crate) gateway: ObjectKey,
 }
 
-impl Query for EffectiveEnvoyProxyOf {
-    type Value = Option<Governance>;
+impl Query for FleetSettingsOf {
+    type Value = Option<FleetSettings>;
 
-    fn compute(&self, view: &View<'_>) -> Option<Governance> {
+    fn compute(&self, view: &View<'_>) -> Option<FleetSettings> {
         let fleet = (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone()?;
         let info = view.get(&ManagedGateway { key: self.gateway.clone() });
         let info = info.as_ref().as_ref()?;
-        let unusable = |why: String| Governance {
+        let unusable = |why: String| FleetSettings {
             fleet: fleet.clone(),
             settings: Err(why.into()),
             metric_collectors: Vec::new(),
@@ -53,7 +53,7 @@ impl Query for EffectiveEnvoyProxyOf {
             Ok(config) => config.as_ref(),
             Err(why) => return Some(unusable(why.clone())),
         };
-        Some(Governance {
+        Some(FleetSettings {
             fleet,
             settings: Ok(config.map(|config| Arc::new(config.spec.clone()))),
             metric_collectors: config.map(|one| metric_collectors(view, one)).unwrap_or_default(),
