@@ -60,7 +60,7 @@ impl Query for ProxyConfigOf {
         let own = of_gateway(view, &self.gateway, &gateway, class.foreign).proxy;
         let own = read(own.as_ref().filter(|_| !class.merges));
         match (of_class, own) {
-            (Some(class), Some(own)) => match class.spec.under(&own.spec) {
+            (Some(class), Some(own)) => match class.spec.merged_with(&own.spec) {
                 Ok(spec) => {
                     let merges = !matches!(own.spec.merge_type, None | Some(MergeType::Replace));
                     let base = merges.then_some(class.proxy);

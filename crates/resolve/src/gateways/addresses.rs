@@ -232,7 +232,7 @@ impl AddressPlan {
             }
             return;
         };
-        let found = match address.is_open() {
+        let found = match address.is_unspecified() {
             true => own.iter().find(|ip| !sources.named.contains(ip)),
             false => own.iter().find(|ip| address.ip() == Some(**ip)),
         };

@@ -25,7 +25,7 @@ pub(super) struct Selector {
 impl Selector {
     /// `None` if the policy cannot target the selected kind.
     pub(super) fn read(policy: &ObjectKey, written: &TargetSelector) -> Option<Selector> {
-        let kind = policy.kind.meant_target(written.group.as_str(), written.kind.as_str())?;
+        let kind = policy.kind.intended_target(written.group.as_str(), written.kind.as_str())?;
         let namespaces = match &written.namespaces {
             None => AllowedNamespaces::Namespace(Arc::clone(&policy.namespace)),
             Some(written) => {

@@ -36,7 +36,7 @@ impl Target {
 
     /// Like [`Target::exact`], but tolerates a typo in the group or kind.
     fn lenient(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
-        let kind = policy.kind.meant_target(reference.group.as_str(), reference.kind.as_str())?;
+        let kind = policy.kind.intended_target(reference.group.as_str(), reference.kind.as_str())?;
         Some(Target::of_kind(kind, policy, reference))
     }
 
