@@ -4,9 +4,9 @@
 //! whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration meanwhile. [`Held`]
 //! stores the accepted resources for the next stream and for the cache file.
 
+mod backoff;
+mod cache;
 mod connection;
-mod held;
-mod pauses;
 mod stream;
 
 use std::convert::Infallible;
@@ -17,13 +17,13 @@ use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-pub use held::{Held, Unreadable, Versions};
+pub use cache::{Held, Unreadable, Versions};
 
 use crate::received::{Received, Refused};
 use crate::resource::ResourceType;
 use crate::server::Node;
-use pauses::Pauses;
-use stream::Ended;
+use backoff::Backoff;
+use stream::StreamEnd;
 
 /// The content of one response.
 #[derive(Debug)]
@@ -66,38 +66,41 @@ pub struct Client {
 }
 
 impl Client {
-    /// Passes updates from the controllers to `taker`. Never returns.
-    pub async fn run(&self, taker: &mut impl Taker) -> Infallible {
-        let mut pauses = Pauses::default();
-        let mut known = None;
+    /// Passes updates from the controllers to `handler`. Never returns.
+    pub async fn run(&self, handler: &mut impl Taker) -> Infallible {
+        let mut backoff = Backoff::default();
+        let mut last_logged = None;
         loop {
-            let mut begun = false;
+            let mut connected = false;
             let ended = match self.connect().await {
-                Ok(channel) => stream::follow(channel, self, taker, &mut begun).await,
-                Err(error) => Ended::from(error),
+                Ok(channel) => stream::run_stream(channel, self, handler, &mut connected).await,
+                Err(error) => StreamEnd::from(error),
             };
-            if begun {
-                (pauses, known) = (Pauses::default(), None);
+            if connected {
+                (backoff, last_logged) = (Backoff::default(), None);
             }
-            self.log(&ended, begun, &mut known);
-            sleep(pauses.next()).await;
+            self.log(&ended, connected, &mut last_logged);
+            sleep(backoff.next()).await;
         }
     }
 
     /// Logs why a stream ended, unless the reason is the same as last time.
-    fn log(&self, ended: &Ended, begun: bool, known: &mut Option<String>) {
-        let said = ended.to_string();
-        if known.as_ref() == Some(&said) {
+    fn log(&self, ended: &StreamEnd, connected: bool, last_logged: &mut Option<String>) {
+        let reason = ended.to_string();
+        if last_logged.as_ref() == Some(&reason) {
             return;
         }
         let controller = format!("{}:{}", self.host, self.port);
-        match (ended, begun) {
-            (Ended::Denied(_), _) => {
-                tracing::error!(controller, "{said}; what is served goes on, and it is tried again");
+        match (ended, connected) {
+            (StreamEnd::Denied(_), _) => {
+                tracing::error!(controller, "{reason}; keeping the current configuration and retrying");
             }
-            (_, true) => tracing::warn!(controller, "the stream has ended: {said}; what is served goes on"),
-            (_, false) => tracing::warn!(controller, "no controller is reached: {said}; it is tried again"),
+            (_, true) => tracing::warn!(
+                controller,
+                "the stream to the controller ended: {reason}; keeping the current configuration"
+            ),
+            (_, false) => tracing::warn!(controller, "cannot reach a controller: {reason}; retrying"),
         }
-        *known = Some(said);
+        *last_logged = Some(reason);
     }
 }

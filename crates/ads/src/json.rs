@@ -86,7 +86,7 @@ pub fn descriptor(kind: &str) -> Result<MessageDescriptor, JsonError> {
 fn pool() -> Result<&'static DescriptorPool, JsonError> {
     static POOL: OnceLock<Option<DescriptorPool>> = OnceLock::new();
     let pool = POOL.get_or_init(|| DescriptorPool::decode(DESCRIPTORS).ok());
-    pool.as_ref().ok_or_else(|| JsonError::Unknown("what was written".to_owned()))
+    pool.as_ref().ok_or_else(|| JsonError::Unknown("a valid encoding".to_owned()))
 }
 
 /// Replaces every private key with a placeholder.

@@ -4,23 +4,23 @@ use std::time::Duration;
 
 /// How long a change waits for its dependencies to be acknowledged and warmed. Envoy does both immediately; this
 /// bounds the wait for a proxy that does not.
-pub(crate) const HOLD: Duration = Duration::from_secs(5);
+pub(crate) const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The delay before a listener that could not bind its port is sent again.
 pub(crate) const BIND_RETRY: Duration = Duration::from_secs(5);
 
 /// Unacknowledged responses that are tracked per type. Only endpoints, which wait for nothing, reach more than a
 /// few. Beyond this, a NACK of the oldest is not attributed to any resource.
-pub(crate) const UNANSWERED: usize = 1024;
+pub(crate) const MAX_UNACKED: usize = 1024;
 
 /// Names that one proxy may subscribe to per type.
-pub(crate) const NAMES: usize = 1_000_000;
+pub(crate) const MAX_NAMES: usize = 1_000_000;
 
 /// Maximum request size in bytes. The first request after a reconnect lists every resource that the proxy has.
-pub(crate) const REQUEST: usize = 64 << 20;
+pub(crate) const MAX_REQUEST_BYTES: usize = 64 << 20;
 
 /// Maximum response size in bytes. The first response of a type holds all its resources.
-pub(crate) const RESPONSE: usize = 1 << 30;
+pub(crate) const MAX_RESPONSE_BYTES: usize = 1 << 30;
 
 /// The client's HTTP/2 keepalive interval and timeout, which detect a dead controller.
 pub(crate) const CLIENT_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
@@ -29,13 +29,13 @@ pub(crate) const CLIENT_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(1
 pub(crate) const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(10));
 
 /// How long a TLS handshake may take.
-pub(crate) const HANDSHAKE: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Concurrent TLS handshakes.
-pub(crate) const HANDSHAKES: usize = 256;
+pub(crate) const MAX_HANDSHAKES: usize = 256;
 
 /// The pause after a failed accept, such as when file descriptors are exhausted.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Disconnected Envoys whose NACKs are remembered.
-pub(crate) const REMEMBERED: usize = 1024;
+pub(crate) const MAX_NACK_HISTORY: usize = 1024;

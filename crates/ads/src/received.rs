@@ -40,12 +40,12 @@ pub struct Refused {
 }
 
 /// The prefix of a NACK message that rejects only some resources of a response.
-pub(crate) const REFUSED: &str = "Error in resource(s) ";
+pub(crate) const PARTIAL_NACK_PREFIX: &str = "Error in resource(s) ";
 
 /// The NACK message for these resources, from which the server parses their names. The rest of the response counts
 /// as accepted.
 #[must_use]
 pub fn refusal(refused: &[Refused]) -> String {
     let line = |refused: &Refused| format!("{}: {}", refused.name, refused.why.replace(['\n', '\r'], " "));
-    format!("{REFUSED}{}", refused.iter().map(line).collect::<Vec<_>>().join("\n"))
+    format!("{PARTIAL_NACK_PREFIX}{}", refused.iter().map(line).collect::<Vec<_>>().join("\n"))
 }

@@ -1,23 +1,23 @@
 //! The delta ADS server.
 //!
 //! [`Server::publish`] replaces a snapshot. Each stream's [`session`] updates its proxy in an order that breaks no
-//! traffic. A rejected resource is identified ([`refusal`], [`suspects`], and for single rules
+//! traffic. A rejected resource is identified ([`nack`], [`nack_candidates`], and for single rules
 //! [`crate::recovery`]), quarantined, and reported as an [`Event`].
 
-mod edition;
 mod event;
 mod fallback;
-mod memory;
+mod nack;
+mod nack_candidates;
+mod nack_history;
 mod peer;
 mod published;
 mod references;
-mod refusal;
 mod service;
 mod session;
 mod stream;
 mod subscription;
-mod suspects;
 mod tls;
+mod version;
 
 use std::io;
 use std::sync::Arc;
@@ -38,16 +38,16 @@ pub use published::Audience;
 
 use crate::limits;
 use crate::resource::Snapshot;
-use edition::Edition;
-use memory::Memory;
+use nack_history::NackHistory;
 use published::Published;
 use service::Service;
+use version::VersionedSnapshot;
 
 /// State shared by all streams.
 pub(crate) struct Shared {
     published: watch::Sender<Published>,
     events: UnboundedSender<Event>,
-    memory: Memory,
+    nack_history: NackHistory,
 }
 
 /// A handle to the server. Clones refer to the same server.
@@ -58,7 +58,7 @@ pub struct Server {
 
 /// Why the server stopped.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot serve Envoys: {0}")]
+#[error("the xDS server failed: {0}")]
 pub struct ServeError(#[from] tonic::transport::Error);
 
 impl Server {
@@ -68,7 +68,10 @@ impl Server {
     pub fn new() -> (Server, UnboundedReceiver<Event>) {
         let (events, receiver) = mpsc::unbounded_channel();
         let (published, _) = watch::channel(Published::default());
-        (Server { shared: Arc::new(Shared { published, events, memory: Memory::default() }) }, receiver)
+        (
+            Server { shared: Arc::new(Shared { published, events, nack_history: NackHistory::default() }) },
+            receiver,
+        )
     }
 
     /// Replaces the snapshot of an audience, and returns the generation that [`Event::Settled`] will report. An
@@ -77,7 +80,7 @@ impl Server {
         let mut generation = 0;
         self.shared.published.send_modify(|published| {
             generation = published.next_generation();
-            published.insert(audience, Edition { generation, snapshot });
+            published.insert(audience, VersionedSnapshot { generation, snapshot });
         });
         generation
     }
@@ -125,10 +128,10 @@ impl Server {
         I: Stream<Item = io::Result<C>>,
         C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
     {
-        let (interval, patience) = limits::KEEPALIVE;
+        let (interval, keepalive_timeout) = limits::KEEPALIVE;
         let mut server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(interval))
-            .http2_keepalive_timeout(Some(patience));
+            .http2_keepalive_timeout(Some(keepalive_timeout));
         let router = server.add_service(self.service(authoriser));
         router.serve_with_incoming_shutdown(connections, self.closed()).await?;
         Ok(())
@@ -136,7 +139,7 @@ impl Server {
 
     fn service(&self, authoriser: Authoriser) -> AggregatedDiscoveryServiceServer<Service> {
         let service = Service { shared: Arc::clone(&self.shared), authoriser };
-        AggregatedDiscoveryServiceServer::new(service).max_decoding_message_size(limits::REQUEST)
+        AggregatedDiscoveryServiceServer::new(service).max_decoding_message_size(limits::MAX_REQUEST_BYTES)
     }
 
     /// Completes when the server is closed.

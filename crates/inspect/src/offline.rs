@@ -133,7 +133,7 @@ mod tests {
         };
         assert_eq!(
             messages("{type: Merge, value: 'node: {id: x}'}").as_deref(),
-            Some("spec.bootstrap: node is not to be changed")
+            Some("spec.bootstrap: node must not be changed")
         );
         assert!(
             messages("{type: Merge, value: '{'}")

@@ -1,8 +1,8 @@
 //! Builds a model from resources, on the proxy's side.
 
 mod build;
-mod held;
 mod routes;
+mod store;
 mod upstreams;
 
 use std::collections::HashMap;
@@ -13,9 +13,9 @@ use portcullis_model::{Listener, Model};
 
 use super::body::Reference;
 use build::Builder;
-use held::{Held, Lacking};
-use routes::Attached;
-use upstreams::Asked;
+use routes::AttachedRoute;
+use store::{Missing, ResourceStore};
+use upstreams::LookedUp;
 
 /// Builds a model from resources that arrive in any order and any batches.
 ///
@@ -25,34 +25,34 @@ use upstreams::Asked;
 /// previous version: it responds 500.
 #[derive(Default)]
 pub struct Assembly {
-    held: Held,
+    store: ResourceStore,
     /// Whether the model has to be rebuilt.
     changed: bool,
-    complete: Option<Complete>,
-    lacking: Option<Lacking>,
+    complete: Option<CompleteModel>,
+    missing: Option<Missing>,
 }
 
 /// The last complete model, and its parts.
 #[derive(Default)]
-struct Complete {
+struct CompleteModel {
     model: Arc<Model>,
     listeners: HashMap<Reference, Arc<Listener>>,
-    routes: HashMap<Reference, Attached>,
-    asked: Asked,
+    routes: HashMap<Reference, AttachedRoute>,
+    looked_up: LookedUp,
 }
 
-impl Complete {
+impl CompleteModel {
     /// Applies a change of these resources without visiting all routes, if possible. Returns whether it did.
     ///
     /// That covers most responses: endpoint updates, and clusters that are added before a rule uses them or removed
     /// after.
-    fn follow(&mut self, kind: ResourceType, names: &[String], held: &Held) -> bool {
+    fn apply_incrementally(&mut self, kind: ResourceType, names: &[String], store: &ResourceStore) -> bool {
         let mut names = names.iter().map(String::as_str);
         match kind {
-            ResourceType::NativeCluster => !names.any(|name| self.asked.clusters.contains(name)),
+            ResourceType::NativeCluster => !names.any(|name| self.looked_up.clusters.contains(name)),
             ResourceType::NativeEndpoints => {
-                for name in names.filter(|name| self.asked.endpoints.contains(*name)) {
-                    let Ok(Some(now)) = held.endpoints.get(kind, name) else { return false };
+                for name in names.filter(|name| self.looked_up.endpoints.contains(*name)) {
+                    let Ok(Some(now)) = store.endpoints.get(kind, name) else { return false };
                     if self.model.endpoints.get(&now.key) != Some(now) {
                         let endpoints = &mut Arc::make_mut(&mut self.model).endpoints;
                         Arc::make_mut(endpoints).insert(now.key.clone(), Arc::clone(now));
@@ -74,11 +74,12 @@ impl Assembly {
 
     /// Applies one response and returns the rejected resources. All resources of Envoy's types are rejected.
     pub fn apply(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
-        let is_current = !self.changed && self.lacking.is_none() && !self.held.is_partly_outdated();
+        let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
-        let refused = self.held.apply(kind, changed, removed);
+        let refused = self.store.apply(kind, changed, removed);
         let current = self.complete.as_mut().filter(|_| is_current);
-        self.changed = !current.is_some_and(|complete| complete.follow(kind, &names, &self.held));
+        self.changed =
+            !current.is_some_and(|complete| complete.apply_incrementally(kind, &names, &self.store));
         refused
     }
 
@@ -88,15 +89,15 @@ impl Assembly {
     /// Unchanged parts share their allocations with the previous model.
     pub fn model(&mut self) -> Option<Arc<Model>> {
         if std::mem::take(&mut self.changed) {
-            match Builder::new(&self.held, self.complete.as_ref()).build() {
+            match Builder::new(&self.store, self.complete.as_ref()).build() {
                 Ok(complete) => {
                     self.complete = Some(complete);
-                    self.lacking = None;
+                    self.missing = None;
                 }
-                Err(lacking) => {
-                    self.lacking = Some(lacking);
+                Err(missing) => {
+                    self.missing = Some(missing);
                     if let Some(complete) = &mut self.complete {
-                        upstreams::move_endpoints(&mut complete.model, &self.held);
+                        upstreams::update_endpoints(&mut complete.model, &self.store);
                     }
                 }
             }
@@ -107,6 +108,6 @@ impl Assembly {
     /// Describes the missing resource that kept the last [`Assembly::model`] call from returning a newer model.
     #[must_use]
     pub fn awaits(&self) -> Option<String> {
-        self.lacking.as_ref().map(ToString::to_string)
+        self.missing.as_ref().map(ToString::to_string)
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use cluster::{ClusterBody, ListenerDefaults, TrustBody, UpstreamTlsBody};
 pub(crate) use listener::{ClientsBody, ListenerBody, ProtocolBody, ServerBody};
-pub(crate) use route::{Carries, RouteBody};
+pub(crate) use route::{RouteBody, RouteTraffic};
 pub(crate) use secret::{Secret, SecretBody};
 
 /// The name of another resource.

@@ -25,7 +25,7 @@ pub(crate) fn resource<B: Serialize>(
     if let Err(error) = ciborium::into_writer(body, &mut value) {
         // No body type can fail to encode. Proxies would reject the empty body, which is reported on the source
         // object.
-        tracing::error!(%name, %error, "a resource cannot be encoded");
+        tracing::error!(%name, %error, "cannot encode a resource");
         value.clear();
     }
     #[cfg(test)]
@@ -55,12 +55,12 @@ where
 pub(crate) fn read<B: DeserializeOwned>(body: &[u8]) -> Result<B, String> {
     let mut rest = body;
     let read = ciborium::from_reader(&mut rest).map_err(|error| match error {
-        ciborium::de::Error::Io(_) => "the content ends too early".to_owned(),
-        ciborium::de::Error::Syntax(at) => format!("the content is no CBOR at byte {at}"),
+        ciborium::de::Error::Io(_) => "the content is truncated".to_owned(),
+        ciborium::de::Error::Syntax(at) => format!("invalid CBOR at byte {at}"),
         ciborium::de::Error::Semantic(_, why) => why,
         ciborium::de::Error::RecursionLimitExceeded => "the content is nested too deeply".to_owned(),
     })?;
-    if rest.is_empty() { Ok(read) } else { Err("something follows the content".to_owned()) }
+    if rest.is_empty() { Ok(read) } else { Err("trailing bytes after the content".to_owned()) }
 }
 
 /// A CBOR byte string, which is shorter than an array of numbers. It may be a key, so it has no `Debug`.

@@ -10,9 +10,9 @@ pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
 
-/// A route, of whose forms this is one of several, counted from 0.
-pub(crate) fn route(origin: &Origin, form: usize) -> Arc<str> {
-    if form == 0 { origin.to_string().into() } else { format!("{origin}?form={form}").into() }
+/// A route. It may differ between listeners; `variant` counts its versions from 0.
+pub(crate) fn route(origin: &Origin, variant: usize) -> Arc<str> {
+    if variant == 0 { origin.to_string().into() } else { format!("{origin}?form={variant}").into() }
 }
 
 /// A rule, by its index in the route.

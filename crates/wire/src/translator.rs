@@ -1,7 +1,7 @@
 //! Translates a model into resources, incrementally.
 
-mod made;
-mod served;
+mod cached;
+mod frontends;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use portcullis_model::{
 use super::body::{ClusterBody, ListenerDefaults, Reference, Secret, SecretBody};
 use super::cbor;
 use crate::names;
-use made::Made;
-use served::Served;
+use cached::Cached;
+use frontends::Frontends;
 
 /// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
 ///
@@ -24,11 +24,11 @@ use served::Served;
 pub struct NativeTranslator {
     model: Arc<Model>,
     pub(super) snapshot: Snapshot,
-    served: Served,
+    frontends: Frontends,
     /// The TLS defaults that `clusters` were encoded with.
     tls_defaults: ListenerDefaults,
-    clusters: BTreeMap<ClusterKey, Made<Cluster, ClusterBody>>,
-    endpoints: BTreeMap<EndpointsKey, Made<Endpoints, Arc<Endpoints>>>,
+    clusters: BTreeMap<ClusterKey, Cached<Cluster, ClusterBody>>,
+    endpoints: BTreeMap<EndpointsKey, Cached<Endpoints, Arc<Endpoints>>>,
     secrets: BTreeMap<Reference, (Secret, Arc<Resource>)>,
 }
 
@@ -41,9 +41,9 @@ impl NativeTranslator {
 
     /// The resources of a model.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
-        if self.snapshot.all(ResourceType::NativePort).is_none() || !serves_the_same(&self.model, model) {
-            self.served = std::mem::take(&mut self.served).renewed(model);
-            for (kind, resources) in self.served.resources() {
+        if self.snapshot.all(ResourceType::NativePort).is_none() || !has_same_ports(&self.model, model) {
+            self.frontends = std::mem::take(&mut self.frontends).update(model);
+            for (kind, resources) in self.frontends.resources() {
                 self.snapshot.renew(kind, resources);
             }
             self.follow_tls_defaults();
@@ -57,13 +57,13 @@ impl NativeTranslator {
     /// Invalidates the TLS clusters if the listeners' TLS defaults have changed.
     fn follow_tls_defaults(&mut self) {
         let mut distinct = ListenerDefaults::new();
-        for listener in self.served.listeners() {
+        for listener in self.frontends.listeners() {
             if !distinct.contains(&listener.backend_tls) {
                 distinct.push(listener.backend_tls.clone());
             }
         }
         if distinct != self.tls_defaults {
-            self.clusters.retain(|_, made| made.source.tls.is_none());
+            self.clusters.retain(|_, cached| cached.source.tls.is_none());
             self.tls_defaults = distinct;
         }
     }
@@ -71,40 +71,40 @@ impl NativeTranslator {
     /// Updates the used clusters and their endpoints.
     fn upstreams(&mut self, model: &Model) {
         let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
-        for key in self.served.clusters() {
+        for key in self.frontends.clusters() {
             let Some(cluster) = model.clusters.get(key) else { continue };
-            let known = self.clusters.remove(key);
-            let made = Made::anew(
-                known,
+            let previous = self.clusters.remove(key);
+            let cached = Cached::update(
+                previous,
                 cluster,
                 || ClusterBody::of(cluster, &self.tls_defaults),
                 |body| resource(cluster, body),
             );
-            clusters.insert(key.clone(), made);
+            clusters.insert(key.clone(), cached);
             let key = &key.endpoints;
-            let Some(there) = model.endpoints.get(key).filter(|_| !endpoints.contains_key(key)) else {
+            let Some(current) = model.endpoints.get(key).filter(|_| !endpoints.contains_key(key)) else {
                 continue;
             };
-            let known = self.endpoints.remove(key);
-            let made = Made::anew(known, there, || Arc::clone(there), assignment);
-            endpoints.insert(key.clone(), made);
+            let previous = self.endpoints.remove(key);
+            let cached = Cached::update(previous, current, || Arc::clone(current), assignment);
+            endpoints.insert(key.clone(), cached);
         }
-        self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(Made::resource));
-        self.snapshot.renew(ResourceType::NativeEndpoints, endpoints.values().map(Made::resource));
+        self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(Cached::resource));
+        self.snapshot.renew(ResourceType::NativeEndpoints, endpoints.values().map(Cached::resource));
         (self.clusters, self.endpoints) = (clusters, endpoints);
     }
 
     /// Updates the used certificates and CA bundles.
     fn secrets(&mut self) {
         let mut secrets = Secrets(BTreeMap::new());
-        self.served.listeners().for_each(|listener| secrets.of_listener(listener));
+        self.frontends.listeners().for_each(|listener| secrets.of_listener(listener));
         self.clusters.values().for_each(|cluster| secrets.of_cluster(&cluster.source));
-        let made = |(name, secret): (Reference, Secret)| {
-            let known = self.secrets.remove(&name).filter(|(known, _)| *known == secret);
-            let resource = known.map_or_else(|| encoded(&name, &secret), |(_, resource)| resource);
+        let cached = |(name, secret): (Reference, Secret)| {
+            let previous = self.secrets.remove(&name).filter(|(previous, _)| *previous == secret);
+            let resource = previous.map_or_else(|| encoded(&name, &secret), |(_, resource)| resource);
             (name, (secret, resource))
         };
-        let secrets: BTreeMap<_, _> = secrets.0.into_iter().map(made).collect();
+        let secrets: BTreeMap<_, _> = secrets.0.into_iter().map(cached).collect();
         let resources = secrets.values().map(|(_, resource)| Arc::clone(resource));
         self.snapshot.renew(ResourceType::NativeSecret, resources);
         self.secrets = secrets;
@@ -112,7 +112,7 @@ impl NativeTranslator {
 }
 
 /// Whether both models have the same ports, by allocation.
-fn serves_the_same(before: &Model, now: &Model) -> bool {
+fn has_same_ports(before: &Model, now: &Model) -> bool {
     before.ports.len() == now.ports.len()
         && before
             .ports
@@ -122,8 +122,8 @@ fn serves_the_same(before: &Model, now: &Model) -> bool {
 }
 
 fn resource(cluster: &Cluster, body: &ClusterBody) -> Arc<Resource> {
-    let demanded = cluster.tls.as_ref().map(|tls| tls.origin.clone());
-    let origins = [cluster.key.endpoints.origin.clone()].into_iter().chain(demanded).collect();
+    let policy = cluster.tls.as_ref().map(|tls| tls.origin.clone());
+    let origins = [cluster.key.endpoints.origin.clone()].into_iter().chain(policy).collect();
     cbor::resource(ResourceType::NativeCluster, cluster.key.to_string().into(), body, origins)
 }
 
@@ -146,16 +146,16 @@ struct Secrets(BTreeMap<Reference, Secret>);
 
 impl Secrets {
     fn of_listener(&mut self, listener: &Listener) {
-        listener.client_certificate.iter().for_each(|shown| self.certificate(shown));
+        listener.client_certificate.iter().for_each(|certificate| self.certificate(certificate));
         if let Some(server) = listener.protocol.tls() {
-            server.certificates.iter().for_each(|served| self.certificate(served));
+            server.certificates.iter().for_each(|frontends| self.certificate(frontends));
             server.clients.iter().for_each(|clients| self.authorities(&clients.authorities));
         }
     }
 
     fn of_cluster(&mut self, cluster: &Cluster) {
         let Some(tls) = &cluster.tls else { return };
-        tls.identity.iter().for_each(|shown| self.certificate(shown));
+        tls.identity.iter().for_each(|certificate| self.certificate(certificate));
         if let Trust::Given(set) = &tls.trust {
             self.authorities(set);
         }

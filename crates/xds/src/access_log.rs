@@ -1,8 +1,8 @@
 //! Access logs. Envoy logs requests in the connection manager, upstream attempts in the router, and connections in
 //! the listener.
 
+mod proto;
 mod service;
-mod shape;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::values::any;
 
 /// Where in Envoy a log is attached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Site {
+pub(crate) enum LogPoint {
     /// In the connection manager, or the TCP or UDP proxy.
     Requests,
     /// In the router, once per upstream attempt.
@@ -32,45 +32,45 @@ pub(crate) enum Site {
 
 /// The kind of entries that an access log service receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Telling {
+enum EntryKind {
     /// Requests or upstream attempts.
     Requests,
     /// Connections and flows.
     Connections,
 }
 
-impl Telling {
-    fn of(listener: &Listener) -> Telling {
+impl EntryKind {
+    fn of(listener: &Listener) -> EntryKind {
         use ListenerProtocol::{Http, Http3, Https};
         match &listener.protocol {
-            Http | Https(_) | Http3(_) => Telling::Requests,
-            _ => Telling::Connections,
+            Http | Https(_) | Http3(_) => EntryKind::Requests,
+            _ => EntryKind::Connections,
         }
     }
 }
 
-impl Site {
+impl LogPoint {
     fn has(self, log: &AccessLog) -> bool {
         match self {
-            Site::Requests => log.subject.covers_requests(),
-            Site::Attempts => log.subject == LogSubject::Attempts,
+            LogPoint::Requests => log.subject.covers_requests(),
+            LogPoint::Attempts => log.subject == LogSubject::Attempts,
         }
     }
 }
 
 /// The logs of listeners that share a connection manager or proxy. A log that only some of them have is limited to
 /// their virtual hosts and to requests that match no virtual host.
-pub(crate) fn of(listeners: &[&Arc<Listener>], site: Site, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
-    let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| site.has(log));
+pub(crate) fn of(listeners: &[&Arc<Listener>], point: LogPoint, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
+    let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| point.has(log));
     let distinct: BTreeSet<&AccessLog> = logs.collect();
-    let written = |log: &AccessLog| {
+    let loggers = |log: &AccessLog| {
         let owners = listeners.iter().filter(|listener| listener.access_logs.contains(log));
         let owners: Vec<_> = owners.collect();
         let filter = (owners.len() < listeners.len()).then(|| expression(&of_hosts(&owners)));
         let Some(owner) = owners.first() else { return Vec::new() };
-        written(log, filter, &Teller { telling: Telling::of(owner), listener: owner, upstreams })
+        loggers(log, filter, &LoggerContext { entry_kind: EntryKind::of(owner), listener: owner, upstreams })
     };
-    distinct.into_iter().flat_map(written).collect()
+    distinct.into_iter().flat_map(loggers).collect()
 }
 
 /// The listener-level logs of a port. A log of everything gets only connections that match no filter chain here,
@@ -82,36 +82,36 @@ pub(crate) fn of_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<Envo
             logs.entry(log).or_insert(listener);
         }
     }
-    let written = |(log, listener): (&AccessLog, &Arc<Listener>)| {
-        let teller = Teller { telling: Telling::Connections, listener, upstreams };
+    let loggers = |(log, listener): (&AccessLog, &Arc<Listener>)| {
+        let context = LoggerContext { entry_kind: EntryKind::Connections, listener, upstreams };
         match log.subject {
-            LogSubject::Connections => written(log, None, &teller),
-            LogSubject::Everything => written(log, Some(nobodys()), &teller),
+            LogSubject::Connections => loggers(log, None, &context),
+            LogSubject::Everything => loggers(log, Some(no_filter_chain()), &context),
             LogSubject::Requests | LogSubject::Attempts => Vec::new(),
         }
     };
-    logs.into_iter().flat_map(written).collect()
+    logs.into_iter().flat_map(loggers).collect()
 }
 
 /// The context for configuring access log services.
-struct Teller<'m> {
-    telling: Telling,
+struct LoggerContext<'m> {
+    entry_kind: EntryKind,
     /// A listener that has the log.
     listener: &'m Listener,
     upstreams: &'m Upstreams<'m>,
 }
 
-fn written(log: &AccessLog, filter: Option<FilterSpecifier>, teller: &Teller<'_>) -> Vec<EnvoyLog> {
+fn loggers(log: &AccessLog, filter: Option<FilterSpecifier>, context: &LoggerContext<'_>) -> Vec<EnvoyLog> {
     let filter = with_conditions(filter, &log.conditions);
     let named = |(name, config): (&str, Any)| EnvoyLog {
         name: name.to_owned(),
         filter: filter.clone().map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) }),
         config_type: Some(ConfigType::TypedConfig(config)),
     };
-    let file = |path: &Arc<str>| ("envoy.access_loggers.file", any(&shape::file(path, &log.format)));
-    let Teller { telling, listener, upstreams } = teller;
+    let file = |path: &Arc<str>| ("envoy.access_loggers.file", any(&proto::file(path, &log.format)));
+    let LoggerContext { entry_kind, listener, upstreams } = context;
     let services = log.services.iter();
-    let services = services.filter_map(|service| service::teller(service, *telling, listener, upstreams));
+    let services = services.filter_map(|service| service::logger(service, *entry_kind, listener, upstreams));
     log.files.iter().map(file).chain(services).map(named).collect()
 }
 
@@ -155,6 +155,6 @@ fn of_hosts(owners: &[&&Arc<Listener>]) -> String {
 }
 
 /// A filter for connections that match no filter chain.
-fn nobodys() -> FilterSpecifier {
+fn no_filter_chain() -> FilterSpecifier {
     FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags: vec!["NR".to_owned()] })
 }

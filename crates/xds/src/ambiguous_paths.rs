@@ -12,7 +12,7 @@
 //! - Where a listener has filters, they are in the filter chain of each virtual host with a protected rule ([`in_chain`]),
 //!   where Envoy supports no gate.
 
-mod shape;
+mod proto;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ use portcullis_model::{Listener, MAX_PATH_VARIANTS, Protection, Rule};
 use prost::Message;
 use prost::bytes::Bytes;
 
-pub(crate) use shape::Metadata;
+pub(crate) use proto::Metadata;
 
 use crate::names;
 use crate::values::{any, boolean, text};
@@ -159,7 +159,7 @@ impl CheckedListeners {
             return encoded;
         }
         let disabled = any(&FilterConfig { disabled: true, ..FilterConfig::default() });
-        let addition = shape::HostFilters { configs: [(GATED.to_owned(), disabled)].into() };
+        let addition = proto::HostFilters { configs: [(GATED.to_owned(), disabled)].into() };
         // Concatenated messages are read as their union.
         [&*encoded, &addition.encode_to_vec()].concat().into()
     }

@@ -2,7 +2,7 @@
 //!
 //! Source: Envoy Gateway's documentation of `ProxyBootstrap`.
 
-mod packed;
+mod any;
 mod patch;
 mod protected;
 
@@ -42,7 +42,7 @@ pub enum BootstrapError {
         cause: String,
     },
     /// The change touches a protected part.
-    #[error("{0} is not to be changed")]
+    #[error("{0} must not be changed")]
     Protected(String),
 }
 
@@ -69,7 +69,7 @@ pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, Boots
 
 fn read(json: &Value) -> Result<DynamicMessage, JsonError> {
     let mut json = json.clone();
-    packed::hide(&mut json);
+    any::hide(&mut json);
     DynamicMessage::deserialize(descriptor(BOOTSTRAP)?, &json).map_err(|error| malformed(error.to_string()))
 }
 
@@ -77,7 +77,7 @@ fn written(message: &DynamicMessage) -> Result<Value, JsonError> {
     let options = SerializeOptions::new().use_proto_field_name(true);
     let json = message.serialize_with_options(serde_json::value::Serializer, &options);
     let mut json = json.map_err(|error| malformed(error.to_string()))?;
-    packed::show(&mut json);
+    any::show(&mut json);
     Ok(json)
 }
 

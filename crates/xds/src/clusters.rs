@@ -29,20 +29,20 @@ use portcullis_model::{Cluster, Endpoints, Origin, Statistics, UpstreamProtocol}
 use serde_json::Value;
 
 use crate::names;
-use crate::routes::{ClusterVariant, UsedCluster, usual_retries};
-use crate::settings::{MOST_FIELDS, Settings};
-use crate::values::{any, boolean, duration, encode, number, same_stream, transport_socket};
+use crate::routes::{ClusterVariant, UsedCluster, default_retries};
+use crate::settings::{MAX_HEADER_FIELDS, Settings};
+use crate::values::{ads_config_source, any, boolean, duration, encode, number, transport_socket};
 use crate::{endpoints, tls};
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Consecutive connection failures before an endpoint is ejected.
-const FAILURES: u32 = 5;
+const EJECTION_FAILURES: u32 = 5;
 /// The maximum percentage of a cluster's endpoints that may be ejected.
-const MOST_EJECTED: u32 = 50;
+const MAX_EJECTED_PERCENT: u32 = 50;
 /// The circuit breaker limit for connections, requests and retries, equal to the native proxy's connection limit
 /// per port. Envoy's defaults of 1,024 and three retries would break a rule's retry policy under load.
-const AT_A_TIME: u32 = 50_000;
+const MAX_CONCURRENT: u32 = 50_000;
 /// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
 /// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
@@ -67,7 +67,7 @@ pub(crate) fn resource(
         None => {
             cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
             cluster.eds_cluster_config = Some(EdsClusterConfig {
-                eds_config: Some(same_stream()),
+                eds_config: Some(ads_config_source()),
                 service_name: names::endpoints(&used.cluster.key.endpoints).to_string(),
             });
         }
@@ -150,7 +150,7 @@ fn inline(has_names: bool) -> ClusterDiscoveryType {
 }
 
 fn base(name: &str, connect_timeout: Duration) -> EnvoyCluster {
-    let most = Some(number(AT_A_TIME));
+    let most = Some(number(MAX_CONCURRENT));
     let bounds = Thresholds {
         max_connections: most,
         max_pending_requests: most,
@@ -192,14 +192,14 @@ fn http_options(
     };
     let common = CommonOptions {
         idle_timeout: (protocol == UpstreamProtocol::Http1).then(|| duration(HTTP1_IDLE)),
-        max_headers_count: Some(number(MOST_FIELDS)),
+        max_headers_count: Some(number(MAX_HEADER_FIELDS)),
         max_requests_per_connection: (variant == ClusterVariant::SingleUse).then(|| number(1)),
         ..CommonOptions::default()
     };
     Some(HttpProtocolOptions {
         upstream_protocol_options: Some(chosen),
         common_http_protocol_options: Some(common),
-        retry_policy: (variant == ClusterVariant::Retries).then(usual_retries),
+        retry_policy: (variant == ClusterVariant::Retries).then(default_retries),
         ..HttpProtocolOptions::default()
     })
 }
@@ -221,7 +221,7 @@ fn ejection() -> OutlierDetection {
     let never = || Some(number(0));
     OutlierDetection {
         split_external_local_origin_errors: true,
-        consecutive_local_origin_failure: Some(number(FAILURES)),
+        consecutive_local_origin_failure: Some(number(EJECTION_FAILURES)),
         enforcing_consecutive_local_origin_failure: Some(number(100)),
         enforcing_local_origin_success_rate: never(),
         enforcing_consecutive_5xx: never(),
@@ -229,7 +229,7 @@ fn ejection() -> OutlierDetection {
         enforcing_success_rate: never(),
         enforcing_failure_percentage: never(),
         enforcing_failure_percentage_local_origin: never(),
-        max_ejection_percent: Some(number(MOST_EJECTED)),
+        max_ejection_percent: Some(number(MAX_EJECTED_PERCENT)),
         always_eject_one_host: Some(boolean(false)),
         ..OutlierDetection::default()
     }

@@ -38,7 +38,7 @@ pub(crate) fn chosen(endpoints: &Endpoints, at: &Locality) -> Vec<LbEndpoint> {
 }
 
 /// A closed UDP port.
-pub(crate) fn nobody() -> LbEndpoint {
+pub(crate) fn closed_port() -> LbEndpoint {
     let discarding = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     lb_endpoint(&EndpointAddress::Socket(discarding), Transport::Udp)
 }

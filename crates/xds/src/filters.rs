@@ -19,8 +19,8 @@ use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 use portcullis_model::{Filter, PathMatch, Rule};
 
-use crate::routes::Site;
-use crate::routes::shape::Route;
+use crate::routes::RuleContext;
+use crate::routes::proto::Route;
 use chain::EnvoyFilter;
 use headers::HeaderChanges;
 
@@ -40,12 +40,12 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {
     /// The Envoy HTTP filters that implement it. `index` counts the rule's earlier filters of the same kind.
-    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &Site<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         Vec::new()
     }
 
     /// Adds to the router's settings for requests that match `path`.
-    fn configure_router(&self, _router: &mut RouterSettings, _path: &PathMatch, _site: &Site<'_>) {}
+    fn configure_router(&self, _router: &mut RouterSettings, _path: &PathMatch, _site: &RuleContext<'_>) {}
 
     /// Adds to the changes of request and response headers.
     fn modify_headers(&self, _headers: &mut HeaderSettings) {}
@@ -70,10 +70,15 @@ pub(crate) struct RouterSettings {
 
 impl RouterSettings {
     /// The settings for requests that match `path` and go to a backend with these filters.
-    pub(crate) fn new(rule: &Rule, backend: &[Filter], path: &PathMatch, site: &Site<'_>) -> RouterSettings {
+    pub(crate) fn new(
+        rule: &Rule,
+        backend: &[Filter],
+        path: &PathMatch,
+        context: &RuleContext<'_>,
+    ) -> RouterSettings {
         let mut router = RouterSettings::default();
         for filter in of_router(rule, backend) {
-            translator(filter).configure_router(&mut router, path, site);
+            translator(filter).configure_router(&mut router, path, context);
         }
         router
     }

@@ -99,7 +99,7 @@ fn filter<M: Message + Name>(name: &str, config: &M) -> ListenerFilter {
 }
 
 /// The plaintext HTTP listeners of a port.
-pub(crate) fn in_clear(port: &Port) -> Vec<&Arc<Listener>> {
+pub(crate) fn plaintext(port: &Port) -> Vec<&Arc<Listener>> {
     of(port, |listener| matches!(listener.protocol, portcullis_model::ListenerProtocol::Http))
 }
 

@@ -20,7 +20,7 @@ pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
 pub(crate) const ABSENT: &str = "portcullis/absent";
 
 /// The route table of all plaintext listeners at an address.
-pub(crate) fn clear_routes(address: &BindAddress) -> Arc<str> {
+pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
     format!("{}/http", listener(address)).into()
 }
 

@@ -36,7 +36,7 @@ impl fmt::Display for RuleOverLimit {
 pub fn rules_over_limit(model: &Model) -> Vec<RuleOverLimit> {
     let mut found = BTreeSet::new();
     for sharing in
-        model.ports.values().flat_map(|port| [listeners::in_clear(port), listeners::over_tls(port)])
+        model.ports.values().flat_map(|port| [listeners::plaintext(port), listeners::over_tls(port)])
     {
         let hostnames: Hostnames<'_> = sharing.iter().map(|listener| &listener.hostname).collect();
         for listener in &sharing {

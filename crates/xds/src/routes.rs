@@ -1,17 +1,17 @@
 //! Envoy route tables.
 
-mod announced;
+mod cache;
 mod expression;
 mod hosts;
 mod index;
-mod known;
 mod layout;
 pub(crate) mod matching;
 mod misdirected;
+mod preflights;
+pub(crate) mod proto;
 mod query;
 mod retry;
 mod rule;
-pub(crate) mod shape;
 mod source;
 mod split;
 mod table;
@@ -32,15 +32,15 @@ use crate::backends::Backends;
 use crate::clusters::load_balancing::hashes_source_address;
 use crate::{clusters, names};
 
-pub(crate) use hosts::{Hostnames, domain, patterns};
 #[cfg(test)]
-pub(crate) use known::HOSTS;
-pub(crate) use known::KnownHosts;
-pub(crate) use matching::{is_call, pattern_expression as path_pattern};
+pub(crate) use cache::HOSTS;
+pub(crate) use cache::VirtualHostCache;
+pub(crate) use hosts::{Hostnames, domain, patterns};
+pub(crate) use matching::{is_grpc_call, pattern_expression as path_pattern};
 pub(crate) use misdirected::LISTENER_HEADER;
-pub(crate) use retry::usual as usual_retries;
+pub(crate) use retry::default_policy as default_retries;
 pub(crate) use rule::formatted;
-pub(crate) use source::{Instead, Source, WidenedRules};
+pub(crate) use source::{Replacements, TableSource, WidenedRules};
 pub(crate) use split::fraction;
 pub(crate) use table::{Scheme, rules_over_limit};
 pub(crate) use widened::{failing, widened};
@@ -78,7 +78,7 @@ pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     used.iter_mut().all(|(_, used)| {
         let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
         let is_compatible = |now: &&Arc<Cluster>| {
-            shows_the_same(&used.cluster, now) && by_address(&used.cluster) == by_address(now)
+            has_same_identity(&used.cluster, now) && by_address(&used.cluster) == by_address(now)
         };
         let now = backends.cluster(&used.cluster).filter(is_compatible).cloned();
         now.map(|now| used.cluster = now).is_some()
@@ -94,7 +94,7 @@ pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
 
 /// Whether a cluster gets the same client certificate as before: none without TLS, else the backend's own, else the
 /// listener's, which has not changed.
-fn shows_the_same(before: &Cluster, now: &Cluster) -> bool {
+fn has_same_identity(before: &Cluster, now: &Cluster) -> bool {
     match (&before.tls, &now.tls) {
         (Some(before), Some(now)) => same(&before.identity, &now.identity),
         (before, now) => before.is_none() && now.is_none(),
@@ -119,7 +119,7 @@ pub(crate) struct Upstreams<'m> {
     /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked up that does not exist.
-    lacks: Cell<bool>,
+    has_missing: Cell<bool>,
 }
 
 impl<'m> Upstreams<'m> {
@@ -132,24 +132,24 @@ impl<'m> Upstreams<'m> {
             used: RefCell::default(),
             shared: RefCell::default(),
             validations: RefCell::default(),
-            lacks: Cell::default(),
+            has_missing: Cell::default(),
         }
     }
 
     /// A copy with nothing recorded.
-    fn anew(&self) -> Upstreams<'m> {
+    fn empty_copy(&self) -> Upstreams<'m> {
         Upstreams::of(self.backends, self.at, self.statistics)
     }
 
     /// Records the used and generated clusters of a part that was built separately.
-    fn note(&self, used: &UsedClusters, shared: Vec<Arc<Resource>>) {
+    fn record(&self, used: &UsedClusters, shared: Vec<Arc<Resource>>) {
         self.used.borrow_mut().extend_from_slice(used);
         self.shared.borrow_mut().extend(shared);
     }
 
     /// Whether a cluster was looked up that does not exist.
-    fn lacks(&self) -> bool {
-        self.lacks.get()
+    fn has_missing(&self) -> bool {
+        self.has_missing.get()
     }
 
     /// The name of one cluster for all backends of a route.
@@ -175,17 +175,22 @@ impl<'m> Upstreams<'m> {
 
     fn variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
         let Some(cluster) = self.backends.model.clusters.get(key) else {
-            self.lacks.set(true);
+            self.has_missing.set(true);
             return names::ABSENT.to_owned();
         };
         let own = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         let client = own.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
         let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), variant);
-        let shown = client.filter(|_| cluster.tls.is_some()).cloned();
+        let presented = client.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
-        let used =
-            UsedCluster { cluster: Arc::clone(cluster), client: shown, tls_defaults, statistics, variant };
+        let used = UsedCluster {
+            cluster: Arc::clone(cluster),
+            client: presented,
+            tls_defaults,
+            statistics,
+            variant,
+        };
         self.used.borrow_mut().push((Arc::clone(&name), used));
         name.to_string()
     }
@@ -224,7 +229,7 @@ impl<'m> Upstreams<'m> {
 }
 
 /// The context in which a rule is translated.
-pub(crate) struct Site<'m> {
+pub(crate) struct RuleContext<'m> {
     /// The hostname of the virtual host.
     pub(crate) pattern: &'m HostPattern,
     pub(crate) port_offset: u16,
@@ -234,7 +239,7 @@ pub(crate) struct Site<'m> {
     pub(crate) upstreams: &'m Upstreams<'m>,
 }
 
-impl Site<'_> {
+impl RuleContext<'_> {
     pub(crate) fn cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.cluster(key, self.listener)
     }
@@ -246,7 +251,7 @@ impl Site<'_> {
 
     /// The name of the cluster variant for a rule's requests.
     fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
-        let variant = if retry::is_usual(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
+        let variant = if retry::is_default(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
         self.upstreams.variant(key, self.listener, variant)
     }
 }

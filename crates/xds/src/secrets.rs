@@ -12,7 +12,7 @@ use portcullis_model::Certificate;
 use rustls::pki_types::PrivateKeyDer;
 
 use crate::names;
-use crate::values::{bytes, encode, same_stream, text};
+use crate::values::{ads_config_source, bytes, encode, text};
 
 /// The line length of PEM (RFC 7468 §2).
 const LINE: usize = 64;
@@ -21,7 +21,7 @@ const LINE: usize = 64;
 pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
     SdsSecretConfig {
         name: names::certificate(certificate.origin()).to_string(),
-        sds_config: Some(same_stream()),
+        sds_config: Some(ads_config_source()),
     }
 }
 

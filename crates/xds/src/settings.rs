@@ -6,7 +6,7 @@ use std::time::Duration;
 use portcullis_model::Locality;
 
 /// The maximum number of header fields. It is generous, because their total size is limited too.
-pub(crate) const MOST_FIELDS: u32 = 1000;
+pub(crate) const MAX_HEADER_FIELDS: u32 = 1000;
 
 /// The settings of a fleet's Envoys that are not part of the model.
 #[derive(Clone, Debug, PartialEq)]

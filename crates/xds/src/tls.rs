@@ -18,7 +18,7 @@ use portcullis_model::{
 
 use crate::routes::Upstreams;
 use crate::secrets;
-use crate::values::{boolean, exact, file, matcher, same_stream, text};
+use crate::values::{ads_config_source, boolean, exact, file, matcher, text};
 
 /// A listener's TLS context, offering these ALPN protocols.
 pub(crate) fn downstream(
@@ -26,7 +26,7 @@ pub(crate) fn downstream(
     alpn: Vec<String>,
     upstreams: &Upstreams<'_>,
 ) -> DownstreamTlsContext {
-    let guarded = server.clients.as_ref();
+    let validated = server.clients.as_ref();
     let common = CommonTlsContext {
         tls_params: Some(parameters(&server.options)),
         tls_certificate_sds_secret_configs: server
@@ -35,18 +35,18 @@ pub(crate) fn downstream(
             .map(|one| secrets::reference(one))
             .collect(),
         alpn_protocols: alpn,
-        validation_context_type: guarded.map(|clients| {
+        validation_context_type: validated.map(|clients| {
             let name = upstreams.validation(clients, || secrets::validation(client_validation(clients)));
             ValidationContextType::ValidationContextSdsSecretConfig(SdsSecretConfig {
                 name,
-                sds_config: Some(same_stream()),
+                sds_config: Some(ads_config_source()),
             })
         }),
         ..CommonTlsContext::default()
     };
     DownstreamTlsContext {
         common_tls_context: Some(common),
-        require_client_certificate: guarded
+        require_client_certificate: validated
             .map(|clients| boolean(clients.mode == ClientMode::AllowValidOnly)),
         ..DownstreamTlsContext::default()
     }
@@ -73,12 +73,12 @@ fn authorities(set: &CaSet) -> String {
     set.all().map(|der| secrets::pem("CERTIFICATE", der)).collect()
 }
 
-/// The TLS context for a backend, presenting `client`. `spoken` is the default ALPN list, and `system` the path of
+/// The TLS context for a backend, presenting `client`. `default_alpn` is the default ALPN list, and `system` the path of
 /// the system CA bundle.
 pub(crate) fn upstream(
     tls: &UpstreamTls,
     client: Option<&Certificate>,
-    spoken: Vec<String>,
+    default_alpn: Vec<String>,
     system: &Path,
 ) -> UpstreamTlsContext {
     // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
@@ -102,7 +102,7 @@ pub(crate) fn upstream(
     let common = CommonTlsContext {
         tls_params: Some(parameters(&tls.options)),
         tls_certificate_sds_secret_configs: client.map(secrets::reference).into_iter().collect(),
-        alpn_protocols: tls.alpn.as_deref().map_or(spoken, names),
+        alpn_protocols: tls.alpn.as_deref().map_or(default_alpn, names),
         validation_context_type: checked.map(ValidationContextType::ValidationContext),
         ..CommonTlsContext::default()
     };

@@ -63,7 +63,7 @@ pub(crate) fn duration(duration: Duration) -> protobuf::Duration {
 }
 
 /// The config source for all references: the ADS stream.
-pub(crate) fn same_stream() -> ConfigSource {
+pub(crate) fn ads_config_source() -> ConfigSource {
     ConfigSource {
         resource_api_version: 2, // ApiVersion.V3
         config_source_specifier: Some(config_source::ConfigSourceSpecifier::Ads(AggregatedConfigSource {})),

@@ -21,15 +21,15 @@ use crate::limits;
 pub(super) enum ConnectError {
     #[error("{0}")]
     Connect(io::Error),
-    #[error("the TLS handshake fails: {0}")]
+    #[error("TLS handshake failed: {0}")]
     Handshake(io::Error),
-    #[error("{0:?} is no name of a server")]
+    #[error("{0:?} is not a valid server name")]
     Name(String),
-    #[error("nobody answers")]
-    Silent,
-    #[error("whom to trust is not known any more")]
+    #[error("timed out")]
+    Timeout,
+    #[error("the TLS configuration is no longer available")]
     Trust,
-    #[error("HTTP/2 fails: {0}")]
+    #[error("HTTP/2 error: {0}")]
     Http(#[from] tonic::transport::Error),
 }
 
@@ -41,27 +41,28 @@ impl Client {
         let tls = TlsConnector::from(tls.ok_or(ConnectError::Trust)?);
         let name = ServerName::try_from(self.host.clone());
         let name = name.map_err(|_| ConnectError::Name(self.host.clone()))?;
-        let connected = timeout(limits::HANDSHAKE, TcpStream::connect((self.host.as_str(), self.port))).await;
-        let stream = connected.map_err(|_| ConnectError::Silent)?.map_err(ConnectError::Connect)?;
+        let connected =
+            timeout(limits::HANDSHAKE_TIMEOUT, TcpStream::connect((self.host.as_str(), self.port))).await;
+        let stream = connected.map_err(|_| ConnectError::Timeout)?.map_err(ConnectError::Connect)?;
         let _ = stream.set_nodelay(true);
-        let shaken = timeout(limits::HANDSHAKE, shake_hands(tls, name, stream)).await;
-        let stream = shaken.map_err(|_| ConnectError::Silent)?.map_err(ConnectError::Handshake)?;
+        let handshake_result = timeout(limits::HANDSHAKE_TIMEOUT, handshake(tls, name, stream)).await;
+        let stream = handshake_result.map_err(|_| ConnectError::Timeout)?.map_err(ConnectError::Handshake)?;
         let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
-        let given = service_fn(move |_| {
+        let connector = service_fn(move |_| {
             let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
             // There is no second connection here: `Client::run` reconnects.
             async move { stream.ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from) }
         });
-        let (interval, patience) = limits::CLIENT_KEEPALIVE;
+        let (interval, keepalive_timeout) = limits::CLIENT_KEEPALIVE;
         let endpoint = Endpoint::from_static("http://portcullis.dev");
-        let endpoint = endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(patience);
-        Ok(endpoint.connect_with_connector(given).await?)
+        let endpoint = endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(keepalive_timeout);
+        Ok(endpoint.connect_with_connector(connector).await?)
     }
 }
 
 /// With TLS 1.3 the client finishes its handshake before the server checks its certificate. So this waits for what
 /// follows: an alert, or the HTTP/2 SETTINGS. A client that wrote first might only see a closed connection.
-async fn shake_hands(
+async fn handshake(
     tls: TlsConnector,
     name: ServerName<'static>,
     stream: TcpStream,

@@ -25,31 +25,31 @@ const WILDCARD: &str = "*";
 
 /// Why a stream ended or could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Ended {
+pub(super) enum StreamEnd {
     #[error(transparent)]
     Unreachable(#[from] ConnectError),
-    #[error("the controller refuses this proxy: {0}")]
+    #[error("the controller rejected this proxy: {0}")]
     Denied(String),
     #[error("{0}")]
     Broken(String),
-    #[error("the controller has ended it")]
+    #[error("closed by the controller")]
     Closed,
 }
 
-/// Passes responses to `taker` until the stream ends. Sets `begun` on the first response.
-pub(super) async fn follow(
+/// Passes responses to `handler` until the stream ends. Sets `connected` on the first response.
+pub(super) async fn run_stream(
     channel: Channel,
     client: &Client,
-    taker: &mut impl Taker,
-    begun: &mut bool,
-) -> Ended {
+    handler: &mut impl Taker,
+    connected: &mut bool,
+) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
-    let node = describe(&client.node, taker.supported_filters());
-    for request in first_requests(node, taker.held()) {
+    let node = describe(&client.node, handler.supported_filters());
+    for request in first_requests(node, handler.held()) {
         let _ = requests.send(request); // cannot fail: the receiver is still in scope
     }
     let mut service =
-        AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(limits::RESPONSE);
+        AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(limits::MAX_RESPONSE_BYTES);
     let opened = service.delta_aggregated_resources(UnboundedReceiverStream::new(receiver)).await;
     let mut responses = match opened {
         Ok(opened) => opened.into_inner(),
@@ -58,15 +58,15 @@ pub(super) async fn follow(
     loop {
         let response = match responses.message().await {
             Ok(Some(response)) => response,
-            Ok(None) => return Ended::Closed,
+            Ok(None) => return StreamEnd::Closed,
             Err(status) => return ended(&status),
         };
-        if !std::mem::replace(begun, true) {
+        if !std::mem::replace(connected, true) {
             let controller = format!("{}:{}", client.host, client.port);
-            tracing::info!(controller, "the configuration comes from a controller");
+            tracing::info!(controller, "receiving configuration from a controller");
         }
-        if requests.send(answer(response, taker).await).is_err() {
-            return Ended::Closed;
+        if requests.send(handle_response(response, handler).await).is_err() {
+            return StreamEnd::Closed;
         }
     }
 }
@@ -99,10 +99,13 @@ fn describe(node: &Node, filters: FilterKinds) -> core::Node {
 }
 
 /// Applies a response and returns its ACK or NACK.
-async fn answer(response: DeltaDiscoveryResponse, taker: &mut impl Taker) -> DeltaDiscoveryRequest {
+async fn handle_response(
+    response: DeltaDiscoveryResponse,
+    handler: &mut impl Taker,
+) -> DeltaDiscoveryRequest {
     let bytes = response.encoded_len();
     let DeltaDiscoveryResponse { type_url, nonce, resources, removed_resources, .. } = response;
-    let words = match ResourceType::of_url(&type_url) {
+    let message = match ResourceType::of_url(&type_url) {
         Some(kind) => {
             let changed = resources.into_iter().map(|resource| Received {
                 name: resource.name,
@@ -110,31 +113,31 @@ async fn answer(response: DeltaDiscoveryResponse, taker: &mut impl Taker) -> Del
                 body: resource.resource.map(|body| body.value).unwrap_or_default(),
             });
             let update = Update { kind, changed: changed.collect(), removed: removed_resources, bytes };
-            let refused: Vec<Refused> = taker.take(update).await;
+            let refused: Vec<Refused> = handler.take(update).await;
             (!refused.is_empty()).then(|| refusal(&refused))
         }
-        None => Some(format!("resources of type {type_url} were not asked for")),
+        None => Some(format!("not subscribed to resources of type {type_url}")),
     };
     let error =
         |message| rpc::Status { code: Code::InvalidArgument.into(), message, ..rpc::Status::default() };
     DeltaDiscoveryRequest {
         type_url,
         response_nonce: nonce,
-        error_detail: words.map(error),
+        error_detail: message.map(error),
         ..DeltaDiscoveryRequest::default()
     }
 }
 
-fn ended(status: &Status) -> Ended {
-    let words = status.message();
+fn ended(status: &Status) -> StreamEnd {
+    let message = status.message();
     match status.code() {
-        Code::PermissionDenied | Code::Unauthenticated => Ended::Denied(words.to_owned()),
+        Code::PermissionDenied | Code::Unauthenticated => StreamEnd::Denied(message.to_owned()),
         // Only the root cause says what broke the connection, such as a rejected certificate.
-        _ => Ended::Broken(innermost(status).unwrap_or_else(|| words.to_owned())),
+        _ => StreamEnd::Broken(root_cause(status).unwrap_or_else(|| message.to_owned())),
     }
 }
 
-fn innermost(error: &dyn Error) -> Option<String> {
+fn root_cause(error: &dyn Error) -> Option<String> {
     let mut cause = error.source()?;
     while let Some(deeper) = cause.source() {
         cause = deeper;

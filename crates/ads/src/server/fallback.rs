@@ -6,17 +6,17 @@ use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use prost::Message;
 
 use super::event::RefusalReason;
-use super::refusal::Refusal;
+use super::nack::Nack;
 use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
 /// The listener that was `sent`, without some access logs. `tried` is the fallback that `sent` was, if any.
-pub(crate) fn without_logs(sent: &Resource, refusal: &Refusal, tried: Option<&Fallback>) -> Option<Fallback> {
-    let listener = sent.listener.as_ref().filter(|_| refusal.reason == RefusalReason::Invalid)?;
-    let resource = listener.without_logs(&refusal.message)?;
+pub(crate) fn without_logs(sent: &Resource, nack: &Nack, tried: Option<&Fallback>) -> Option<Fallback> {
+    let listener = sent.listener.as_ref().filter(|_| nack.reason == RefusalReason::Invalid)?;
+    let resource = listener.without_logs(&nack.message)?;
     let message = match tried {
-        Some(Fallback::WithoutLogs(_, before)) => format!("{before}; {}", refusal.message).into(),
-        _ => Arc::clone(&refusal.message),
+        Some(Fallback::WithoutLogs(_, before)) => format!("{before}; {}", nack.message).into(),
+        _ => Arc::clone(&nack.message),
     };
     (resource.version != sent.version).then_some(Fallback::WithoutLogs(resource, message))
 }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::edition::Edition;
 use super::event::{Generation, Node};
+use super::version::VersionedSnapshot;
 
 /// The proxies that a snapshot is for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -20,7 +20,7 @@ pub enum Audience {
 /// The newest snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct Published {
-    editions: HashMap<Audience, Edition>,
+    snapshots: HashMap<Audience, VersionedSnapshot>,
     generation: Generation,
     /// Whether the server is closed.
     pub(crate) closed: bool,
@@ -32,19 +32,19 @@ impl Published {
         self.generation
     }
 
-    pub(crate) fn insert(&mut self, audience: Audience, edition: Edition) {
-        self.editions.insert(audience, edition);
+    pub(crate) fn insert(&mut self, audience: Audience, versioned: VersionedSnapshot) {
+        self.snapshots.insert(audience, versioned);
     }
 
     pub(crate) fn remove(&mut self, audience: &Audience) {
-        self.editions.remove(audience);
+        self.snapshots.remove(audience);
     }
 
     /// The most specific snapshot for a node: its own, its cluster's, or everyone's.
-    pub(crate) fn of(&self, node: &Node) -> Option<&Edition> {
-        let own = self.editions.get(&Audience::Node(Arc::clone(&node.id)));
-        let cluster = || self.editions.get(&Audience::Cluster(Arc::clone(&node.cluster)));
-        own.or_else(cluster).or_else(|| self.editions.get(&Audience::Everyone))
+    pub(crate) fn of(&self, node: &Node) -> Option<&VersionedSnapshot> {
+        let own = self.snapshots.get(&Audience::Node(Arc::clone(&node.id)));
+        let cluster = || self.snapshots.get(&Audience::Cluster(Arc::clone(&node.cluster)));
+        own.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))
     }
 }
 
@@ -59,9 +59,9 @@ mod tests {
             |id: &str, cluster: &str| Node { id: id.into(), cluster: cluster.into(), version: "".into() };
         let audiences = [Audience::Everyone, Audience::Cluster("web".into()), Audience::Node("a".into())];
         for (generation, audience) in (1..).zip(audiences) {
-            published.insert(audience, Edition { generation, ..Edition::default() });
+            published.insert(audience, VersionedSnapshot { generation, ..VersionedSnapshot::default() });
         }
-        let generation = |node: &Node| published.of(node).map(|edition| edition.generation);
+        let generation = |node: &Node| published.of(node).map(|versioned| versioned.generation);
         assert_eq!(generation(&node("a", "web")), Some(3));
         assert_eq!(generation(&node("b", "web")), Some(2));
         assert_eq!(generation(&node("b", "other")), Some(1));

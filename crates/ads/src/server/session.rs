@@ -13,12 +13,12 @@
 
 #[cfg(test)]
 mod client;
+#[cfg(test)]
+mod fixtures;
 mod stages;
 #[cfg(test)]
 mod tests;
 mod types;
-#[cfg(test)]
-mod world;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -30,21 +30,21 @@ use envoy_types::pb::envoy::service::discovery::v3::{
 use envoy_types::pb::google::rpc::Status;
 use portcullis_model::FilterKinds;
 
-use super::edition::Edition;
 use super::event::{Generation, RefusalReason};
+use super::nack::Nack;
 use super::references::{Reference, references};
-use super::refusal::Refusal;
-use super::subscription::{Batch, Found, Nonce, Part, Quarantined, Tables, TooManyNames};
+use super::subscription::{Batch, ChangeKind, Lookup, Nonce, Quarantined, Tables, TooManyNames};
+use super::version::VersionedSnapshot;
 use crate::limits;
 use crate::recovery::DroppedRulesReport;
 use crate::resource::{Engine, Resource, ResourceMap, ResourceType};
-use types::Types;
+use types::Subscriptions;
 
 /// A result of a request or of a round, which becomes an event.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Notice {
+pub(crate) enum SessionEvent {
     Applied(ResourceType, Vec<Arc<Resource>>),
-    Refused(ResourceType, Refusal),
+    Refused(ResourceType, Nack),
     /// The rules now dropped from a route table.
     Dropped(Arc<str>, DroppedRulesReport),
     Settled(Generation),
@@ -55,52 +55,52 @@ enum Step {
     Send(Box<DeltaDiscoveryResponse>),
     Wait,
     /// Stop waiting for acknowledgements.
-    GiveUp,
+    TimedOut,
     Done,
 }
 
 /// The state of one stream.
 pub(crate) struct Session {
-    types: Types,
+    types: Subscriptions,
     /// The filter kinds that the proxy supports, if it is a native one.
     pub(crate) filters: FilterKinds,
     /// The nonce of the last response.
     nonce: Nonce,
-    newest: Edition,
-    target: Edition,
+    newest: VersionedSnapshot,
+    target: VersionedSnapshot,
     /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
     awaited: Nonce,
     /// When that wait times out.
-    hold: Option<Instant>,
+    ack_deadline: Option<Instant>,
     /// The dependencies that the round's resources are still waiting for.
     warming: HashSet<Reference>,
     settled: Generation,
-    notices: Vec<Notice>,
+    notices: Vec<SessionEvent>,
 }
 
 /// What an Envoy rejected, kept from one stream to the next.
 #[derive(Default)]
-pub(crate) struct Refused {
+pub(crate) struct RejectedState {
     pub(crate) quarantined: Vec<(ResourceType, Quarantined)>,
     pub(crate) tables: Tables,
 }
 
 impl Session {
     /// Starts a stream, with what the proxy rejected on earlier ones.
-    pub(crate) fn new(engine: Engine, refused: Refused) -> Session {
-        let mut types = Types::new(engine);
-        for (kind, quarantined) in refused.quarantined {
+    pub(crate) fn new(engine: Engine, rejected: RejectedState) -> Session {
+        let mut types = Subscriptions::new(engine);
+        for (kind, quarantined) in rejected.quarantined {
             *types.of(kind).quarantined() = quarantined;
         }
-        *types.of(ResourceType::Routes).tables() = refused.tables;
+        *types.of(ResourceType::Routes).tables() = rejected.tables;
         Session {
             types,
             filters: FilterKinds::ALL,
             nonce: 0,
-            newest: Edition::default(),
-            target: Edition::default(),
+            newest: VersionedSnapshot::default(),
+            target: VersionedSnapshot::default(),
             awaited: 0,
-            hold: None,
+            ack_deadline: None,
             warming: HashSet::new(),
             settled: 0,
             notices: Vec::new(),
@@ -109,15 +109,15 @@ impl Session {
 
     /// What Envoy rejected and is still published. Empty for a native proxy, which must be sent a resource again:
     /// it waits for every referenced resource until it has accepted or rejected it.
-    pub(crate) fn refused(&mut self) -> Refused {
+    pub(crate) fn rejected(&mut self) -> RejectedState {
         if self.types.engine() == Engine::Native {
-            return Refused::default();
+            return RejectedState::default();
         }
-        let refused = self.types.each().map(|(kind, of)| (kind, std::mem::take(of.quarantined())));
-        let quarantined = refused.filter(|(_, quarantined)| !quarantined.is_empty()).collect();
+        let rejected = self.types.each().map(|(kind, of)| (kind, std::mem::take(of.quarantined())));
+        let quarantined = rejected.filter(|(_, quarantined)| !quarantined.is_empty()).collect();
         let mut tables = std::mem::take(self.types.of(ResourceType::Routes).tables());
         tables.retain(|_, rules| rules.has_dropped_rules());
-        Refused { quarantined, tables }
+        RejectedState { quarantined, tables }
     }
 
     /// Whether this stream's proxy may subscribe to this type.
@@ -126,15 +126,16 @@ impl Session {
     }
 
     /// Records a newer snapshot. One for another engine is ignored, so the proxy keeps its configuration.
-    pub(crate) fn publish(&mut self, edition: Edition) {
-        if edition.generation <= self.newest.generation || edition.snapshot.is_foreign_to(self.types.engine())
+    pub(crate) fn publish(&mut self, versioned: VersionedSnapshot) {
+        if versioned.generation <= self.newest.generation
+            || versioned.snapshot.is_foreign_to(self.types.engine())
         {
             return;
         }
         for (kind, endpoints) in self.types.each().filter(|(kind, _)| kind.is_endpoints()) {
-            endpoints.touch(self.newest.changes(&edition, kind));
+            endpoints.touch(self.newest.changes(&versioned, kind));
         }
-        self.newest = edition;
+        self.newest = versioned;
         if self.target.generation == 0 {
             self.next_round();
         }
@@ -151,55 +152,55 @@ impl Session {
         now: Instant,
     ) -> Result<(), TooManyNames> {
         if let Ok(nonce) = request.response_nonce.parse::<Nonce>() {
-            self.answer(kind, nonce, request.error_detail.as_ref(), now);
+            self.handle_reply(kind, nonce, request.error_detail.as_ref(), now);
         }
-        let edition = if kind.is_endpoints() { &self.newest } else { &self.target };
+        let versioned = if kind.is_endpoints() { &self.newest } else { &self.target };
         let none = ResourceMap::new();
-        let all = edition.snapshot.all(kind).map_or(&none, AsRef::as_ref);
+        let all = versioned.snapshot.all(kind).map_or(&none, AsRef::as_ref);
         self.types.of(kind).subscribe(kind, request, all)
     }
 
-    fn answer(&mut self, kind: ResourceType, nonce: Nonce, error: Option<&Status>, now: Instant) {
+    fn handle_reply(&mut self, kind: ResourceType, nonce: Nonce, error: Option<&Status>, now: Instant) {
         let subscription = self.types.of(kind);
-        let (applied, refusals) = match error {
+        let (applied, nacks) = match error {
             // A native proxy accepts the rest of a response when it rejects some resources.
             Some(error) if kind.engine() == Engine::Native => {
-                subscription.accept_others(nonce, &error.message, now)
+                subscription.handle_partial_nack(nonce, &error.message, now)
             }
-            Some(error) => (Vec::new(), subscription.refuse(nonce, &error.message, now)),
-            None => subscription.acknowledge(nonce),
+            Some(error) => (Vec::new(), subscription.handle_nack(nonce, &error.message, now)),
+            None => subscription.handle_ack(nonce),
         };
         if !applied.is_empty() {
-            self.notices.push(Notice::Applied(kind, applied));
+            self.notices.push(SessionEvent::Applied(kind, applied));
         }
-        for refusal in refusals {
-            if refusal.reason != RefusalReason::AccessLog {
-                for reference in references(kind, &refusal.resource) {
+        for nack in nacks {
+            if nack.reason != RefusalReason::AccessLog {
+                for reference in references(kind, &nack.resource) {
                     self.warming.remove(&reference);
                 }
             }
-            self.notices.push(Notice::Refused(kind, refusal));
+            self.notices.push(SessionEvent::Refused(kind, nack));
         }
         self.note_dropped(kind);
         if !kind.is_endpoints() {
-            self.hold = None; // progress restarts the timeout
+            self.ack_deadline = None; // progress restarts the timeout
         }
     }
 
     fn note_dropped(&mut self, kind: ResourceType) {
-        let news = self.types.of(kind).news().into_iter();
-        self.notices.extend(news.map(|(table, dropped)| Notice::Dropped(table, dropped)));
+        let reports = self.types.of(kind).reports().into_iter();
+        self.notices.extend(reports.map(|(table, dropped)| SessionEvent::Dropped(table, dropped)));
     }
 
     /// Takes the pending notices.
-    pub(crate) fn notices(&mut self) -> impl Iterator<Item = Notice> {
+    pub(crate) fn notices(&mut self) -> impl Iterator<Item = SessionEvent> {
         std::mem::take(&mut self.notices).into_iter()
     }
 
     /// When to call [`Session::next`] again even without a request.
     pub(crate) fn wake(&mut self) -> Option<Instant> {
         let retries = self.types.each().filter_map(|(_, subscription)| subscription.next_retry());
-        retries.chain(self.hold).min()
+        retries.chain(self.ack_deadline).min()
     }
 
     /// The response to send now, if there is one.
@@ -214,7 +215,7 @@ impl Session {
             match self.step(now) {
                 Step::Send(response) => return Some(*response),
                 Step::Wait => return None,
-                Step::GiveUp => self.await_from_now(),
+                Step::TimedOut => self.await_from_now(),
                 Step::Done if self.newest.generation > self.target.generation => self.next_round(),
                 Step::Done => {
                     self.settle();
@@ -231,19 +232,19 @@ impl Session {
                     return Step::Send(Box::new(response));
                 }
             }
-            match self.hold(awaited, now) {
+            match self.ack_deadline(awaited, now) {
                 None => {}
                 Some(until) if until > now => return Step::Wait,
                 Some(_) => {
-                    tracing::warn!(waited = ?limits::HOLD, "a proxy does not acknowledge; what waits for it is sent");
-                    return Step::GiveUp;
+                    tracing::warn!(waited = ?limits::ACK_TIMEOUT, "timed out waiting for a proxy's ACK; sending the next updates");
+                    return Step::TimedOut;
                 }
             }
         }
         Step::Done
     }
 
-    fn send(&mut self, kind: ResourceType, part: Part, now: Instant) -> Option<DeltaDiscoveryResponse> {
+    fn send(&mut self, kind: ResourceType, part: ChangeKind, now: Instant) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
         let (newest, target, filters) = (&self.newest, &self.target, self.filters);
         let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target, filters));
@@ -251,9 +252,9 @@ impl Session {
         let batch = batch?;
         self.nonce = nonce;
         if kind.is_endpoints() {
-            self.types.of(kind).acquit_at(now + limits::HOLD); // no round waits for endpoints, so none ends this test
+            self.types.of(kind).end_test_at(now + limits::ACK_TIMEOUT); // no round waits for endpoints, so none ends this test
         } else {
-            self.hold = None; // progress restarts the timeout
+            self.ack_deadline = None; // progress restarts the timeout
         }
         for reference in batch.resources.iter().flat_map(|resource| references(kind, resource)) {
             if reference.kind == ResourceType::Endpoints {
@@ -267,23 +268,23 @@ impl Session {
     }
 
     /// The deadline of the wait for ACKs of these types, if any are outstanding.
-    fn hold(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
+    fn ack_deadline(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
         let Session { types, warming, .. } = self;
-        warming.retain(|reference| !types.of(reference.kind).is_answered(&reference.name));
+        warming.retain(|reference| !types.of(reference.kind).is_up_to_date(&reference.name));
         // Route tables come after clusters, so clusters do not wait for them.
         let warms = |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
         let awaits =
             warming.iter().any(warms) || kinds.iter().any(|kind| types.of(*kind).awaits(self.awaited));
-        awaits.then(|| *self.hold.get_or_insert(now + limits::HOLD))
+        awaits.then(|| *self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
     }
 
     /// Stops waiting for the responses sent so far.
     fn await_from_now(&mut self) {
         self.awaited = self.nonce + 1;
-        self.hold = None;
+        self.ack_deadline = None;
         self.warming.clear();
         for (_, subscription) in self.types.each() {
-            subscription.acquit();
+            subscription.end_test();
         }
     }
 
@@ -298,21 +299,27 @@ impl Session {
     fn settle(&mut self) {
         if self.types.are_listening() && self.settled < self.target.generation {
             self.settled = self.target.generation;
-            self.notices.push(Notice::Settled(self.settled));
+            self.notices.push(SessionEvent::Settled(self.settled));
         }
     }
 }
 
-fn find(kind: ResourceType, name: &str, newest: &Edition, target: &Edition, filters: FilterKinds) -> Found {
+fn find(
+    kind: ResourceType,
+    name: &str,
+    newest: &VersionedSnapshot,
+    target: &VersionedSnapshot,
+    filters: FilterKinds,
+) -> Lookup {
     let found = match kind {
         // A cluster of the target snapshot may need endpoints that the newest one has removed.
         _ if kind.is_endpoints() => newest.get(kind, name).or_else(|| target.get(kind, name)),
         _ => target.get(kind, name),
     };
     match found {
-        Some(resource) => Found::Is(resource.for_proxy(filters)),
-        None if newest.get(kind, name).is_some() => Found::Later,
-        None => Found::Absent,
+        Some(resource) => Lookup::Is(resource.for_proxy(filters)),
+        None if newest.get(kind, name).is_some() => Lookup::Later,
+        None => Lookup::Absent,
     }
 }
 

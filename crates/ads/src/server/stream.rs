@@ -14,7 +14,7 @@ use super::Shared;
 use super::event::{Event, Node};
 use super::peer::{Authoriser, Peer};
 use super::published::Published;
-use super::session::{Notice, Session, sent};
+use super::session::{Session, SessionEvent, sent};
 use crate::features;
 use crate::recovery::misdirected_table;
 use crate::resource::{Resource, ResourceType};
@@ -36,21 +36,21 @@ impl Stream {
     pub(crate) async fn run(mut self) {
         let ended = match self.first().await {
             Ok(Some((node, kind, first))) => {
-                self.tell(Event::Connected { node: Arc::clone(&node) });
-                let mut session = Session::new(kind.engine(), self.shared.memory.recall(&node));
+                self.emit(Event::Connected { node: Arc::clone(&node) });
+                let mut session = Session::new(kind.engine(), self.shared.nack_history.recall(&node));
                 if let Some(announced) = &first.node {
                     session.filters = features::supported_filters(&announced.client_features);
                 }
                 let ended = self.serve(&mut session, &node, &first).await;
-                self.shared.memory.keep(&node, session.refused());
-                self.tell(Event::Disconnected { node });
+                self.shared.nack_history.keep(&node, session.rejected());
+                self.emit(Event::Disconnected { node });
                 ended
             }
             Ok(None) => return,
             Err(status) => Err(status),
         };
         if let Err(status) = ended {
-            tracing::debug!(%status, "the stream of a proxy ends");
+            tracing::debug!(%status, "a proxy's stream ended");
             let _ = self.responses.send(Err(status)).await;
         }
     }
@@ -59,13 +59,11 @@ impl Stream {
     async fn first(&mut self) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
         let Some(first) = self.requests.message().await? else { return Ok(None) };
         let node = first.node.as_ref().filter(|node| !node.id.is_empty());
-        let node = node.ok_or_else(|| Status::invalid_argument("the first request names no node"))?;
+        let node = node.ok_or_else(|| Status::invalid_argument("the first request has no node ID"))?;
         let (node, kind) = (Node::of(node), kind(&first)?);
         if !(self.authoriser)(&self.peer, &node) {
-            tracing::warn!(%node, "a proxy's certificate does not speak for its node");
-            return Err(Status::permission_denied(format!(
-                "this certificate does not speak for node {node}"
-            )));
+            tracing::warn!(%node, "a proxy's certificate is not valid for its node");
+            return Err(Status::permission_denied(format!("this certificate is not valid for node {node}")));
         }
         Ok(Some((Arc::new(node), kind, first)))
     }
@@ -82,10 +80,10 @@ impl Stream {
         let mut idle = false;
         loop {
             for notice in session.notices() {
-                if let Notice::Dropped(table, dropped) = &notice {
-                    self.shared.memory.share(node, table, dropped);
+                if let SessionEvent::Dropped(table, dropped) = &notice {
+                    self.shared.nack_history.share(node, table, dropped);
                 }
-                self.tell(event(node, notice));
+                self.emit(event(node, notice));
             }
             let wake = session.wake();
             tokio::select! {
@@ -100,7 +98,7 @@ impl Stream {
                 permit = self.responses.reserve(), if !idle => {
                     let Ok(permit) = permit else { return Ok(()) };
                     match session.next(Instant::now()) {
-                        Some(response) => permit.send(Ok(retiring_tables(response))),
+                        Some(response) => permit.send(Ok(retire_removed_tables(response))),
                         None => idle = true,
                     }
                     continue;
@@ -112,14 +110,14 @@ impl Stream {
         }
     }
 
-    fn tell(&self, event: Event) {
+    fn emit(&self, event: Event) {
         let _ = self.shared.events.send(event); // the owner may have dropped the receiver
     }
 }
 
 /// Envoy keeps using a removed route table while its listener's connections drain, so they could reach routes that
 /// have since been protected or deleted. Instead of being removed, the table is replaced by one that responds 421.
-fn retiring_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
+fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
         let retired =
             |name: String| sent(&Resource::new((*name).into(), &misdirected_table(&name), Vec::new()));
@@ -137,8 +135,8 @@ fn publish(
     if published.closed {
         return Err(closing());
     }
-    if let Some(edition) = published.of(node) {
-        session.publish(edition.clone());
+    if let Some(versioned) = published.of(node) {
+        session.publish(versioned.clone());
     }
     Ok(())
 }
@@ -146,7 +144,7 @@ fn publish(
 fn request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
     let kind = kind(request)?;
     if !session.serves(kind) {
-        return Err(Status::invalid_argument("a stream is of one engine: it asks for types of one kind"));
+        return Err(Status::invalid_argument("a stream cannot mix Envoy and native resource types"));
     }
     session
         .request(kind, request, Instant::now())
@@ -155,22 +153,18 @@ fn request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(),
 
 fn kind(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Status> {
     ResourceType::of_url(&request.type_url)
-        .ok_or_else(|| Status::unimplemented(format!("there are no resources of type {}", request.type_url)))
+        .ok_or_else(|| Status::unimplemented(format!("unknown resource type {}", request.type_url)))
 }
 
-fn event(node: &Arc<Node>, notice: Notice) -> Event {
+fn event(node: &Arc<Node>, notice: SessionEvent) -> Event {
     let node = Arc::clone(node);
     match notice {
-        Notice::Applied(kind, resources) => Event::Applied { node, kind, resources },
-        Notice::Refused(kind, refusal) => Event::Refused {
-            node,
-            kind,
-            resource: refusal.resource,
-            reason: refusal.reason,
-            message: refusal.message,
-        },
-        Notice::Dropped(table, dropped) => Event::Dropped { node, table, rules: dropped.rules },
-        Notice::Settled(generation) => Event::Settled { node, generation },
+        SessionEvent::Applied(kind, resources) => Event::Applied { node, kind, resources },
+        SessionEvent::Refused(kind, nack) => {
+            Event::Refused { node, kind, resource: nack.resource, reason: nack.reason, message: nack.message }
+        }
+        SessionEvent::Dropped(table, dropped) => Event::Dropped { node, table, rules: dropped.rules },
+        SessionEvent::Settled(generation) => Event::Settled { node, generation },
     }
 }
 

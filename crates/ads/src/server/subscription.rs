@@ -1,24 +1,24 @@
 //! One proxy's subscription to one type: what it wants, what it was sent, and how it replied.
 
-mod answers;
-mod interest;
+mod acks;
 mod sending;
+mod subscribe;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use super::suspects::Suspects;
+use super::nack_candidates::NackCandidates;
 use crate::limits;
 use crate::recovery::{DroppedRulesReport, RuleIsolation};
 use crate::resource::Resource;
 
-pub(crate) use answers::Quarantined;
+pub(crate) use acks::Quarantined;
 
 /// The sequence number of a response on its stream.
 pub(crate) type Nonce = u64;
 
 /// The result of looking up a name.
-pub(crate) enum Found {
+pub(crate) enum Lookup {
     /// The resource.
     Is(Arc<Resource>),
     /// It does not exist.
@@ -29,7 +29,7 @@ pub(crate) enum Found {
 
 /// Which changes are to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum ChangeKind {
     /// New and changed resources, and replies to subscriptions for names that do not exist.
     Additions,
     /// Removed resources.
@@ -47,21 +47,21 @@ pub(crate) struct Batch {
 
 /// A proxy subscribed to more names than allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("more than {} names of one type are subscribed to", limits::NAMES)]
+#[error("subscribed to more than {} names of one type", limits::MAX_NAMES)]
 pub(crate) struct TooManyNames;
 
 /// What a proxy was sent for one name.
 #[derive(Default)]
-struct Told {
+struct SentVersion {
     /// The version that it has accepted.
     has: Option<Arc<str>>,
     /// The accepted resource, unless it was accepted on an earlier stream.
-    good: Option<Arc<Resource>>,
+    last_good: Option<Arc<Resource>>,
     /// The unacknowledged update: a resource or its removal.
     sent: Option<(Nonce, Option<Arc<Resource>>)>,
 }
 
-impl Told {
+impl SentVersion {
     /// The version that it will have if it accepts what is in flight.
     fn latest(&self) -> Option<&Arc<str>> {
         match &self.sent {
@@ -77,20 +77,20 @@ pub(crate) struct Subscription {
     started: bool,
     wildcard: bool,
     /// Whether a response is due even if it is empty, because a starting proxy waits for it.
-    owed: bool,
+    response_due: bool,
     names: HashSet<Arc<str>>,
     /// Names to send even if unchanged, because a proxy that subscribes again may have discarded them.
-    asked: HashSet<Arc<str>>,
-    told: HashMap<Arc<str>, Told>,
+    resend: HashSet<Arc<str>>,
+    sent_versions: HashMap<Arc<str>, SentVersion>,
     /// Names that may need an update.
     pending: BTreeSet<Arc<str>>,
-    unanswered: BTreeMap<Nonce, Vec<Arc<str>>>,
+    unacked: BTreeMap<Nonce, Vec<Arc<str>>>,
     quarantined: Quarantined,
-    suspects: Suspects,
+    candidates: NackCandidates,
     /// The search for rejected rules in each route table.
     tables: Tables,
     /// Tables whose dropped rules have changed.
-    news: Vec<(Arc<str>, DroppedRulesReport)>,
+    reports: Vec<(Arc<str>, DroppedRulesReport)>,
 }
 
 /// Route tables by name.
@@ -110,7 +110,7 @@ impl Subscription {
     /// Sends a resource again, if the proxy subscribes to it.
     pub(crate) fn repeat(&mut self, name: &str) {
         if let Some(name) = self.names.get(name) {
-            self.asked.insert(Arc::clone(name));
+            self.resend.insert(Arc::clone(name));
             self.pending.insert(Arc::clone(name));
         }
     }
@@ -126,12 +126,12 @@ impl Subscription {
     }
 
     /// Takes the tables whose dropped rules have changed.
-    pub(crate) fn news(&mut self) -> Vec<(Arc<str>, DroppedRulesReport)> {
-        std::mem::take(&mut self.news)
+    pub(crate) fn reports(&mut self) -> Vec<(Arc<str>, DroppedRulesReport)> {
+        std::mem::take(&mut self.reports)
     }
 
     /// Whether the proxy subscribes to this name and has been sent its current state.
-    pub(crate) fn is_answered(&self, name: &str) -> bool {
+    pub(crate) fn is_up_to_date(&self, name: &str) -> bool {
         (self.wildcard || self.names.contains(name)) && !self.pending.contains(name)
     }
 }

@@ -75,7 +75,7 @@ pub(crate) async fn accept(
     config: watch::Receiver<Arc<ServerConfig>>,
     connections: mpsc::Sender<io::Result<Connection>>,
 ) {
-    let handshakes = Arc::new(Semaphore::new(limits::HANDSHAKES));
+    let handshakes = Arc::new(Semaphore::new(limits::MAX_HANDSHAKES));
     loop {
         let Ok(permit) = Arc::clone(&handshakes).acquire_owned().await else { return };
         let accepted = tokio::select! {
@@ -85,7 +85,7 @@ pub(crate) async fn accept(
         let stream = match accepted {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection of an Envoy");
+                tracing::warn!(%error, "cannot accept an xDS connection");
                 sleep(limits::ACCEPT_PAUSE).await;
                 continue;
             }
@@ -93,7 +93,7 @@ pub(crate) async fn accept(
         let acceptor = TlsAcceptor::from(Arc::clone(&config.borrow()));
         let connections = connections.clone();
         tokio::spawn(async move {
-            if let Some(stream) = shake_hands(acceptor, stream).await {
+            if let Some(stream) = handshake(acceptor, stream).await {
                 let _ = connections.send(Ok(Connection::new(stream))).await;
             }
             drop(permit);
@@ -101,13 +101,13 @@ pub(crate) async fn accept(
     }
 }
 
-async fn shake_hands(acceptor: TlsAcceptor, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
+async fn handshake(acceptor: TlsAcceptor, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
     let _ = stream.set_nodelay(true);
     let peer = stream.peer_addr();
-    match timeout(limits::HANDSHAKE, acceptor.accept(stream)).await {
+    match timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => return Some(stream),
-        Ok(Err(error)) => tracing::warn!(?peer, %error, "an Envoy's TLS handshake failed"),
-        Err(_) => tracing::warn!(?peer, "an Envoy's TLS handshake takes too long"),
+        Ok(Err(error)) => tracing::warn!(?peer, %error, "a proxy's TLS handshake failed"),
+        Err(_) => tracing::warn!(?peer, "a proxy's TLS handshake timed out"),
     }
     None
 }

@@ -18,7 +18,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
 /// Longer than any successful operation takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One stream.
 pub(crate) struct Client {
@@ -47,7 +47,8 @@ impl Client {
     }
 
     pub(crate) async fn next(&mut self) -> Result<DeltaDiscoveryResponse, Status> {
-        let message = timeout(PATIENCE, self.responses.message()).await.expect("nothing comes any more");
+        let message =
+            timeout(TIMEOUT, self.responses.message()).await.expect("timed out waiting for a response");
         message.map(|response| response.expect("the stream goes on"))
     }
 

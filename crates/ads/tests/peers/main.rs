@@ -3,5 +3,5 @@
 
 mod client;
 mod filter_support;
-mod manners;
+mod misbehaving_clients;
 mod mutual_tls;

@@ -74,23 +74,23 @@ fn by_name() -> Authoriser {
 /// Clients without a certificate are rejected, and so are those of the old CA after it changes.
 #[tokio::test]
 async fn a_certificate_authorizes_only_its_own_node() {
-    let authority = Authority::new();
+    let ca = Authority::new();
     let (server, _events) = Server::new();
     server.publish(Audience::Everyone, Arc::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (change, tls) = watch::channel(authority.server());
+    let (change, tls) = watch::channel(ca.server());
     let serving = server.clone();
     let served = tokio::spawn(async move { serving.serve_tls(listener, tls, by_name()).await });
 
-    let as_one = || connect(address, authority.0.roots(), Some(authority.identity("one.test")));
+    let as_one = || connect(address, ca.0.roots(), Some(ca.identity("one.test")));
     let mut one = Client::open(as_one().await.unwrap(), "one.test").await.unwrap();
     assert!(one.next().await.unwrap().resources.is_empty());
     let mut two = Client::open(as_one().await.unwrap(), "two.test").await.unwrap();
     assert_eq!(two.next().await.unwrap_err().code(), Code::PermissionDenied);
 
     let nobody = async {
-        let channel = connect(address, authority.0.roots(), None).await.ok()?;
+        let channel = connect(address, ca.0.roots(), None).await.ok()?;
         Client::open(channel, "one.test").await.ok()?.next().await.ok()
     };
     assert_eq!(nobody.await, None);

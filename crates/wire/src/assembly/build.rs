@@ -8,23 +8,23 @@ use portcullis_model::{
     Certificate, Listener, ListenerFilters, ListenerProtocol, Model, Port, Ports, TlsServer,
 };
 
-use super::Complete;
-use super::held::{Held, Lacking};
-use super::routes::{Attached, Routes, of_listeners};
+use super::CompleteModel;
+use super::routes::{AttachedRoute, Routes, of_listeners};
+use super::store::{Missing, ResourceStore};
 use super::upstreams::Upstreams;
 use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
 
 /// Builds a model from the received resources.
 pub(super) struct Builder<'a> {
-    held: &'a Held,
-    before: Option<&'a Complete>,
+    store: &'a ResourceStore,
+    before: Option<&'a CompleteModel>,
     upstreams: Upstreams<'a>,
     routes: Routes<'a>,
     listeners: HashMap<Reference, Arc<Listener>>,
 }
 
 /// Reuses the previous allocation if its value is equal.
-pub(super) fn kept<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
+pub(super) fn reuse<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
     match before {
         Some(before) if **before == new => Arc::clone(before),
         _ => Arc::new(new),
@@ -32,12 +32,12 @@ pub(super) fn kept<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
 }
 
 impl<'a> Builder<'a> {
-    pub(super) fn new(held: &'a Held, before: Option<&'a Complete>) -> Builder<'a> {
+    pub(super) fn new(store: &'a ResourceStore, before: Option<&'a CompleteModel>) -> Builder<'a> {
         Builder {
-            held,
+            store,
             before,
-            upstreams: Upstreams::new(held, before.map(|complete| &*complete.model)),
-            routes: Routes::new(held, before.map(|complete| &complete.routes)),
+            upstreams: Upstreams::new(store, before.map(|complete| &*complete.model)),
+            routes: Routes::new(store, before.map(|complete| &complete.routes)),
             listeners: HashMap::new(),
         }
     }
@@ -46,30 +46,30 @@ impl<'a> Builder<'a> {
     ///
     /// # Errors
     /// When a referenced resource has not arrived.
-    pub(super) fn build(mut self) -> Result<Complete, Lacking> {
-        self.held.came()?;
-        let attached = of_listeners(self.held);
+    pub(super) fn build(mut self) -> Result<CompleteModel, Missing> {
+        self.store.received()?;
+        let attached = of_listeners(self.store);
         let mut ports = Ports::new();
-        let mut alike: HashMap<&[Reference], Arc<Port>> = HashMap::new();
-        for (_, (address, body)) in self.held.ports.iter() {
-            let port = match alike.get(body.listeners.as_slice()) {
+        let mut equal_ports: HashMap<&[Reference], Arc<Port>> = HashMap::new();
+        for (_, (address, body)) in self.store.ports.iter() {
+            let port = match equal_ports.get(body.listeners.as_slice()) {
                 Some(port) => Arc::clone(port),
                 None => {
                     let port = self.port(body, &attached)?;
                     let before = self.before.and_then(|complete| complete.model.ports.get(address));
-                    kept(before, port)
+                    reuse(before, port)
                 }
             };
-            alike.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
+            equal_ports.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
             ports.insert(*address, port);
         }
         let (clusters, endpoints) = self.upstreams.used();
         let model = self.model(ports, clusters, endpoints);
-        Ok(Complete {
+        Ok(CompleteModel {
             model,
             listeners: self.listeners,
             routes: self.routes.attached(),
-            asked: self.upstreams.asked,
+            looked_up: self.upstreams.looked_up,
         })
     }
 
@@ -80,8 +80,8 @@ impl<'a> Builder<'a> {
         endpoints: BTreeMap<portcullis_model::EndpointsKey, Arc<portcullis_model::Endpoints>>,
     ) -> Arc<Model> {
         let before = self.before.map(|complete| &complete.model);
-        let clusters = kept(before.map(|model| &model.clusters), clusters.into());
-        let endpoints = kept(before.map(|model| &model.endpoints), endpoints.into());
+        let clusters = reuse(before.map(|model| &model.clusters), clusters.into());
+        let endpoints = reuse(before.map(|model| &model.endpoints), endpoints.into());
         match before {
             Some(model)
                 if model.ports == ports
@@ -98,20 +98,20 @@ impl<'a> Builder<'a> {
         &mut self,
         body: &PortBody,
         attached: &HashMap<&'a str, Vec<&'a Reference>>,
-    ) -> Result<Port, Lacking> {
+    ) -> Result<Port, Missing> {
         let mut listeners = Vec::with_capacity(body.listeners.len());
         for name in &body.listeners {
             if let Some(known) = self.listeners.get(name) {
                 listeners.push(Arc::clone(known));
                 continue;
             }
-            let Some(body) = self.held.listeners.get(ResourceType::NativeListener, name)? else { continue };
+            let Some(body) = self.store.listeners.get(ResourceType::NativeListener, name)? else { continue };
             let mut routes = Vec::new();
             for route in attached.get(&**name).into_iter().flatten() {
                 routes.extend(self.routes.get(route, &mut self.upstreams)?);
             }
             let before = self.before.and_then(|complete| complete.listeners.get(name));
-            let listener = kept(before, self.listener(body, routes, before)?);
+            let listener = reuse(before, self.listener(body, routes, before)?);
             self.listeners.insert(Arc::clone(name), Arc::clone(&listener));
             listeners.push(listener);
         }
@@ -121,30 +121,30 @@ impl<'a> Builder<'a> {
     fn listener(
         &mut self,
         body: &ListenerBody,
-        attached: Vec<Attached>,
+        attached: Vec<AttachedRoute>,
         before: Option<&Arc<Listener>>,
-    ) -> Result<Listener, Lacking> {
-        let (mut routes, mut grpc_routes, mut below) = (Vec::new(), Vec::new(), Vec::new());
+    ) -> Result<Listener, Missing> {
+        let (mut routes, mut grpc_routes, mut l4_routes) = (Vec::new(), Vec::new(), Vec::new());
         for attached in attached {
             match attached {
-                Attached::Requests(route) => routes.push(route),
-                Attached::Calls(route) => grpc_routes.push(route),
-                Attached::Connections(route) => below.push(route),
+                AttachedRoute::Requests(route) => routes.push(route),
+                AttachedRoute::Calls(route) => grpc_routes.push(route),
+                AttachedRoute::Connections(route) => l4_routes.push(route),
             }
         }
         routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         grpc_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
-        below.sort_by(|one, other| one.origin.cmp(&other.origin));
+        l4_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         let server = before.and_then(|listener| listener.protocol.tls());
         let server = |body: &Option<ServerBody>| self.server(body.as_ref(), server);
         let protocol = match &body.protocol {
             ProtocolBody::Http => ListenerProtocol::Http,
             ProtocolBody::Https(tls) => ListenerProtocol::Https(server(tls)?),
             ProtocolBody::Http3(tls) => ListenerProtocol::Http3(server(tls)?),
-            ProtocolBody::TlsTerminate(tls) => ListenerProtocol::TlsTerminate(server(tls)?, below),
-            ProtocolBody::TlsPassthrough => ListenerProtocol::TlsPassthrough(below),
-            ProtocolBody::Tcp => ListenerProtocol::Tcp(below),
-            ProtocolBody::Udp => ListenerProtocol::Udp(below),
+            ProtocolBody::TlsTerminate(tls) => ListenerProtocol::TlsTerminate(server(tls)?, l4_routes),
+            ProtocolBody::TlsPassthrough => ListenerProtocol::TlsPassthrough(l4_routes),
+            ProtocolBody::Tcp => ListenerProtocol::Tcp(l4_routes),
+            ProtocolBody::Udp => ListenerProtocol::Udp(l4_routes),
         };
         for collector in body.tuning.collectors(&body.access_logs) {
             self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
@@ -172,7 +172,7 @@ impl<'a> Builder<'a> {
         &self,
         body: Option<&ServerBody>,
         before: Option<&Arc<TlsServer>>,
-    ) -> Result<Option<Arc<TlsServer>>, Lacking> {
+    ) -> Result<Option<Arc<TlsServer>>, Missing> {
         let Some(body) = body else { return Ok(None) };
         let mut certificates = Vec::with_capacity(body.certificates.len());
         for name in &body.certificates {
@@ -189,10 +189,10 @@ impl<'a> Builder<'a> {
         if certificates.is_empty() {
             return Ok(None);
         }
-        Ok(Some(kept(before, TlsServer { certificates, options: body.options.clone(), clients })))
+        Ok(Some(reuse(before, TlsServer { certificates, options: body.options.clone(), clients })))
     }
 
-    fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Lacking> {
+    fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Missing> {
         for cluster in filters.clusters() {
             if self.upstreams.cluster(cluster)?.is_none() {
                 return Ok(ListenerFilters::Fail(super::routes::failure()));
@@ -201,7 +201,7 @@ impl<'a> Builder<'a> {
         Ok(filters.clone())
     }
 
-    fn certificate(&self, name: Option<&Reference>) -> Result<Option<Arc<Certificate>>, Lacking> {
+    fn certificate(&self, name: Option<&Reference>) -> Result<Option<Arc<Certificate>>, Missing> {
         name.map_or(Ok(None), |name| self.upstreams.certificate(name))
     }
 }

@@ -8,14 +8,14 @@ use portcullis_model::{
     Action, Failure, FailureReason, Forward, L4Route, Route, Rule, Target, WeightedBackend,
 };
 
-use super::build::kept;
-use super::held::{Held, Lacking};
+use super::build::reuse;
+use super::store::{Missing, ResourceStore};
 use super::upstreams::Upstreams;
-use crate::body::{Carries, Reference, RouteBody};
+use crate::body::{Reference, RouteBody, RouteTraffic};
 
 /// A route of the model.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Attached {
+pub(super) enum AttachedRoute {
     Requests(Arc<Route>),
     Calls(Arc<Route>),
     Connections(Arc<L4Route>),
@@ -23,15 +23,15 @@ pub(super) enum Attached {
 
 /// Builds the routes that are attached to listeners.
 pub(super) struct Routes<'a> {
-    held: &'a Held,
-    before: Option<&'a HashMap<Reference, Attached>>,
-    attached: HashMap<Reference, Attached>,
+    store: &'a ResourceStore,
+    before: Option<&'a HashMap<Reference, AttachedRoute>>,
+    attached: HashMap<Reference, AttachedRoute>,
 }
 
 /// The routes attached to each listener.
-pub(super) fn of_listeners(held: &Held) -> HashMap<&str, Vec<&Reference>> {
+pub(super) fn of_listeners(store: &ResourceStore) -> HashMap<&str, Vec<&Reference>> {
     let mut attached: HashMap<&str, Vec<&Reference>> = HashMap::new();
-    for (name, route) in held.routes.iter() {
+    for (name, route) in store.routes.iter() {
         for listener in &route.listeners {
             attached.entry(listener).or_default().push(name);
         }
@@ -44,16 +44,19 @@ pub(super) fn failure() -> Failure {
     Failure {
         status: 500,
         reason: FailureReason::BackendInvalid,
-        message: "this proxy does not understand how to speak to the backend".into(),
+        message: "this proxy cannot decode the backend's configuration".into(),
     }
 }
 
 impl<'a> Routes<'a> {
-    pub(super) fn new(held: &'a Held, before: Option<&'a HashMap<Reference, Attached>>) -> Routes<'a> {
-        Routes { held, before, attached: HashMap::new() }
+    pub(super) fn new(
+        store: &'a ResourceStore,
+        before: Option<&'a HashMap<Reference, AttachedRoute>>,
+    ) -> Routes<'a> {
+        Routes { store, before, attached: HashMap::new() }
     }
 
-    pub(super) fn attached(self) -> HashMap<Reference, Attached> {
+    pub(super) fn attached(self) -> HashMap<Reference, AttachedRoute> {
         self.attached
     }
 
@@ -62,26 +65,29 @@ impl<'a> Routes<'a> {
         &mut self,
         name: &Reference,
         upstreams: &mut Upstreams<'_>,
-    ) -> Result<Option<Attached>, Lacking> {
+    ) -> Result<Option<AttachedRoute>, Missing> {
         if let Some(known) = self.attached.get(name) {
             return Ok(Some(known.clone()));
         }
-        let Some(body) = self.held.routes.get(ResourceType::NativeRoute, name)? else { return Ok(None) };
+        let Some(body) = self.store.routes.get(ResourceType::NativeRoute, name)? else { return Ok(None) };
         let before = self.before.and_then(|before| before.get(name));
         let attached = match &body.carries {
-            Carries::Requests(rules) => {
-                let before = before.and_then(Attached::requests);
-                Attached::Requests(kept(before, self.route(name, body, *rules, upstreams)?))
+            RouteTraffic::Requests(rules) => {
+                let before = before.and_then(AttachedRoute::requests);
+                AttachedRoute::Requests(reuse(before, self.route(name, body, *rules, upstreams)?))
             }
-            Carries::Calls(rules) => {
-                let before = before.and_then(Attached::calls);
-                Attached::Calls(kept(before, self.route(name, body, *rules, upstreams)?))
+            RouteTraffic::Calls(rules) => {
+                let before = before.and_then(AttachedRoute::calls);
+                AttachedRoute::Calls(reuse(before, self.route(name, body, *rules, upstreams)?))
             }
-            Carries::Connections(backends) => {
-                let before = before.and_then(Attached::connections);
+            RouteTraffic::Connections(backends) => {
+                let before = before.and_then(AttachedRoute::connections);
                 let backends = usable(backends, upstreams)?;
                 let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
-                Attached::Connections(kept(before, L4Route { origin, age: body.age, hostnames, backends }))
+                AttachedRoute::Connections(reuse(
+                    before,
+                    L4Route { origin, age: body.age, hostnames, backends },
+                ))
             }
         };
         self.attached.insert(Arc::clone(name), attached.clone());
@@ -94,16 +100,16 @@ impl<'a> Routes<'a> {
         body: &RouteBody,
         needed: usize,
         upstreams: &mut Upstreams<'_>,
-    ) -> Result<Route, Lacking> {
-        let (mut rules, mut came) = (Vec::with_capacity(needed.min(64)), 0);
-        for rule in self.held.rules.beginning(&format!("{name}#")) {
-            came += 1;
+    ) -> Result<Route, Missing> {
+        let (mut rules, mut received) = (Vec::with_capacity(needed.min(64)), 0);
+        for rule in self.store.rules.with_prefix(&format!("{name}#")) {
+            received += 1;
             if let Some(rule) = rule {
                 rules.push(self::rule(rule, upstreams)?);
             }
         }
-        if came < needed {
-            return Err(Lacking::Rule(name.into()));
+        if received < needed {
+            return Err(Missing::Rule(name.into()));
         }
         rules.sort_by_key(|rule| rule.id.index);
         let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
@@ -111,22 +117,22 @@ impl<'a> Routes<'a> {
     }
 }
 
-impl Attached {
+impl AttachedRoute {
     fn requests(&self) -> Option<&Arc<Route>> {
-        if let Attached::Requests(route) = self { Some(route) } else { None }
+        if let AttachedRoute::Requests(route) = self { Some(route) } else { None }
     }
 
     fn calls(&self) -> Option<&Arc<Route>> {
-        if let Attached::Calls(route) = self { Some(route) } else { None }
+        if let AttachedRoute::Calls(route) = self { Some(route) } else { None }
     }
 
     fn connections(&self) -> Option<&Arc<L4Route>> {
-        if let Attached::Connections(route) = self { Some(route) } else { None }
+        if let AttachedRoute::Connections(route) = self { Some(route) } else { None }
     }
 }
 
 /// The rule as this proxy can serve it. If the cluster of one of its filters is unusable, it responds 500.
-fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Lacking> {
+fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Missing> {
     let mut all = true;
     for cluster in rule.clusters() {
         all &= upstreams.cluster(cluster)?.is_some();
@@ -134,7 +140,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, La
     if all {
         return Ok(Arc::clone(rule));
     }
-    for cluster in beside(rule) {
+    for cluster in filter_clusters(rule) {
         if upstreams.cluster(cluster)?.is_none() {
             let action = Action::Fail(failure());
             return Ok(Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() }));
@@ -146,7 +152,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, La
 }
 
 /// The clusters that the rule's filters use.
-fn beside(rule: &Rule) -> impl Iterator<Item = &portcullis_model::ClusterKey> {
+fn filter_clusters(rule: &Rule) -> impl Iterator<Item = &portcullis_model::ClusterKey> {
     rule.mirrors().map(|mirror| &mirror.cluster).chain(rule.auths().map(|auth| &auth.cluster))
 }
 
@@ -154,7 +160,7 @@ fn beside(rule: &Rule) -> impl Iterator<Item = &portcullis_model::ClusterKey> {
 fn usable(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,
-) -> Result<Vec<WeightedBackend>, Lacking> {
+) -> Result<Vec<WeightedBackend>, Missing> {
     let mut usable = backends.to_vec();
     for backend in &mut usable {
         let Some(cluster) = backend.cluster() else { continue };

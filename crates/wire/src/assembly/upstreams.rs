@@ -9,24 +9,24 @@ use portcullis_model::{
     Trust, UpstreamTls,
 };
 
-use super::build::kept;
-use super::held::{Held, Lacking};
+use super::build::reuse;
+use super::store::{Missing, ResourceStore};
 use crate::body::{ClientsBody, Reference, Secret, TrustBody, UpstreamTlsBody};
 use crate::names;
 
 /// The clusters that the model uses.
 pub(super) struct Upstreams<'a> {
-    held: &'a Held,
+    store: &'a ResourceStore,
     before: Option<&'a Model>,
     /// `None` for an unusable cluster.
     clusters: HashMap<ClusterKey, Option<Arc<Cluster>>>,
     endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
-    pub(super) asked: Asked,
+    pub(super) looked_up: LookedUp,
 }
 
 /// The names that building a model looked up, successfully or not. Changes to other names do not affect it.
 #[derive(Default)]
-pub(super) struct Asked {
+pub(super) struct LookedUp {
     pub(super) clusters: HashSet<String>,
     pub(super) endpoints: HashSet<Reference>,
 }
@@ -35,13 +35,13 @@ pub(super) struct Asked {
 type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endpoints>>);
 
 impl<'a> Upstreams<'a> {
-    pub(super) fn new(held: &'a Held, before: Option<&'a Model>) -> Upstreams<'a> {
+    pub(super) fn new(store: &'a ResourceStore, before: Option<&'a Model>) -> Upstreams<'a> {
         Upstreams {
-            held,
+            store,
             before,
             clusters: HashMap::new(),
             endpoints: BTreeMap::new(),
-            asked: Asked::default(),
+            looked_up: LookedUp::default(),
         }
     }
 
@@ -52,21 +52,21 @@ impl<'a> Upstreams<'a> {
     }
 
     /// A cluster. `None` if it is unusable.
-    pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Lacking> {
+    pub(super) fn cluster(&mut self, key: &ClusterKey) -> Result<Option<&Arc<Cluster>>, Missing> {
         if !self.clusters.contains_key(key) {
             let name = key.to_string();
-            let cluster = self.made(key, &name)?;
-            self.asked.clusters.insert(name);
+            let cluster = self.build_cluster(key, &name)?;
+            self.looked_up.clusters.insert(name);
             if cluster.is_some() {
-                self.lead_to(&key.endpoints)?;
+                self.use_endpoints(&key.endpoints)?;
             }
             self.clusters.insert(key.clone(), cluster);
         }
         Ok(self.clusters.get(key).and_then(Option::as_ref))
     }
 
-    fn made(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, Lacking> {
-        let Some(body) = self.held.clusters.get(ResourceType::NativeCluster, name)? else {
+    fn build_cluster(&self, key: &ClusterKey, name: &str) -> Result<Option<Arc<Cluster>>, Missing> {
+        let Some(body) = self.store.clusters.get(ResourceType::NativeCluster, name)? else {
             return Ok(None);
         };
         let before = self.before.and_then(|model| model.clusters.get(key));
@@ -77,18 +77,18 @@ impl<'a> Upstreams<'a> {
                 tls => tls,
             },
         };
-        Ok(Some(kept(before, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
+        Ok(Some(reuse(before, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
     }
 
     /// Records a cluster's endpoints as used. Rejected ones count as empty.
-    fn lead_to(&mut self, key: &EndpointsKey) -> Result<(), Lacking> {
+    fn use_endpoints(&mut self, key: &EndpointsKey) -> Result<(), Missing> {
         if !self.endpoints.contains_key(key) {
             let name = names::endpoints(key);
-            let held = self.held.endpoints.get(ResourceType::NativeEndpoints, &name)?;
-            self.asked.endpoints.insert(name);
+            let store = self.store.endpoints.get(ResourceType::NativeEndpoints, &name)?;
+            self.looked_up.endpoints.insert(name);
             let before = self.before.and_then(|model| model.endpoints.get(key));
-            let nowhere = || kept(before, Endpoints { key: key.clone(), endpoints: Vec::new() });
-            self.endpoints.insert(key.clone(), held.map_or_else(nowhere, Arc::clone));
+            let empty = || reuse(before, Endpoints { key: key.clone(), endpoints: Vec::new() });
+            self.endpoints.insert(key.clone(), store.map_or_else(empty, Arc::clone));
         }
         Ok(())
     }
@@ -98,7 +98,7 @@ impl<'a> Upstreams<'a> {
         &self,
         body: &UpstreamTlsBody,
         before: Option<&Arc<UpstreamTls>>,
-    ) -> Result<Option<Arc<UpstreamTls>>, Lacking> {
+    ) -> Result<Option<Arc<UpstreamTls>>, Missing> {
         let known = before.and_then(|tls| match &tls.trust {
             Trust::Given(set) => Some(set),
             Trust::System | Trust::Unchecked => None,
@@ -124,7 +124,7 @@ impl<'a> Upstreams<'a> {
             alpn,
             identity,
         };
-        Ok(Some(kept(before, tls)))
+        Ok(Some(reuse(before, tls)))
     }
 
     /// A listener's client validation. `None` if none of its CAs is usable.
@@ -132,15 +132,15 @@ impl<'a> Upstreams<'a> {
         &self,
         body: &ClientsBody,
         before: Option<&Arc<ClientValidation>>,
-    ) -> Result<Option<Arc<ClientValidation>>, Lacking> {
+    ) -> Result<Option<Arc<ClientValidation>>, Missing> {
         let known = before.map(|clients| &clients.authorities);
         let authorities = self.authorities(&body.authorities, known)?;
         let clients = authorities.map(|authorities| ClientValidation { mode: body.mode, authorities });
-        Ok(clients.map(|clients| kept(before, clients)))
+        Ok(clients.map(|clients| reuse(before, clients)))
     }
 
-    pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, Lacking> {
-        Ok(match self.held.secrets.get(ResourceType::NativeSecret, name)? {
+    pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, Missing> {
+        Ok(match self.store.secrets.get(ResourceType::NativeSecret, name)? {
             Some(Secret::Certificate(certificate)) => Some(Arc::clone(certificate)),
             _ => None,
         })
@@ -151,11 +151,11 @@ impl<'a> Upstreams<'a> {
         &self,
         names: &[Reference],
         before: Option<&Arc<CaSet>>,
-    ) -> Result<Option<Arc<CaSet>>, Lacking> {
+    ) -> Result<Option<Arc<CaSet>>, Missing> {
         let mut bundles: Vec<Arc<CaBundle>> = Vec::with_capacity(names.len());
         for name in names {
             if let Some(Secret::Authorities(bundle)) =
-                self.held.secrets.get(ResourceType::NativeSecret, name)?
+                self.store.secrets.get(ResourceType::NativeSecret, name)?
             {
                 bundles.push(Arc::clone(bundle));
             }
@@ -168,9 +168,9 @@ impl<'a> Upstreams<'a> {
 }
 
 /// Updates a model's endpoints to the latest received ones.
-pub(super) fn move_endpoints(model: &mut Arc<Model>, held: &Held) {
+pub(super) fn update_endpoints(model: &mut Arc<Model>, store: &ResourceStore) {
     let moved = |(key, before): (&EndpointsKey, &Arc<Endpoints>)| {
-        let now = held.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
+        let now = store.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
         (!Arc::ptr_eq(before, now)).then(|| (key.clone(), Arc::clone(now)))
     };
     let moved: Vec<_> = model.endpoints.iter().filter_map(moved).collect();

@@ -13,13 +13,13 @@ pub(crate) struct RouteBody {
     pub(crate) origin: Origin,
     pub(crate) age: Age,
     pub(crate) hostnames: Vec<HostPattern>,
-    pub(crate) carries: Carries,
+    pub(crate) carries: RouteTraffic,
 }
 
 /// The kind of traffic that a route handles.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Carries {
+pub(crate) enum RouteTraffic {
     /// HTTP requests, with this many rules. Each rule names its route. An extra rule, which is about to be removed
     /// or arrived early, is served too.
     Requests(usize),
@@ -37,7 +37,7 @@ impl RouteBody {
             origin: route.origin.clone(),
             age: route.age,
             hostnames: route.hostnames.clone(),
-            carries: if calls { Carries::Calls(rules) } else { Carries::Requests(rules) },
+            carries: if calls { RouteTraffic::Calls(rules) } else { RouteTraffic::Requests(rules) },
         }
     }
 
@@ -47,7 +47,7 @@ impl RouteBody {
             origin: route.origin.clone(),
             age: route.age,
             hostnames: route.hostnames.clone(),
-            carries: Carries::Connections(route.backends.clone()),
+            carries: RouteTraffic::Connections(route.backends.clone()),
         }
     }
 }

@@ -19,7 +19,7 @@ struct FirstRelease {
 fn with_tls_backend() -> Model {
     let tls = UpstreamTls {
         origin: origin("BackendTLSPolicy", 0),
-        server_name: UpstreamName::Given(Hostname::new("a.test").expect("it is one")),
+        server_name: UpstreamName::Given(Hostname::new("a.test").expect("a valid value")),
         names: Vec::new(),
         trust: Trust::System,
         options: TlsOptions::default(),

@@ -8,7 +8,7 @@ use portcullis_ads::{Received, ResourceType, refusal};
 use portcullis_model::{Action, FailureReason, ListenerFilters, Model, PathMatch, Rule, Target};
 use portcullis_wire::Assembly;
 
-use super::models::{Typed, assembly, example, examples, is_whole, written};
+use super::models::{Typed, assembly, encoded, example, examples, is_complete};
 
 fn value(body: &[u8]) -> Value {
     ciborium::from_reader(body).unwrap()
@@ -46,12 +46,12 @@ fn unknown() -> Value {
 #[test]
 fn fields_of_a_later_release_are_ignored() {
     for (name, model) in examples() {
-        let later: Vec<Typed> = written(&model)
+        let later: Vec<Typed> = encoded(&model)
             .into_iter()
             .map(|(kind, one)| (kind, with_field(&one, kind, "fromALaterRelease", unknown())))
             .collect();
-        let came = assembly(&later).model().unwrap();
-        assert_eq!(came.ports, model.ports, "{name}");
+        let received = assembly(&later).model().unwrap();
+        assert_eq!(received.ports, model.ports, "{name}");
     }
 }
 
@@ -59,14 +59,14 @@ fn fields_of_a_later_release_are_ignored() {
 #[test]
 fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
     let model = example("quickstart");
-    let resources = written(&model);
+    let resources = encoded(&model);
     let mut assembly = assembly(&resources);
     let before = assembly.model().unwrap();
     let rules: Vec<&Received> =
         resources.iter().filter(|(kind, _)| *kind == ResourceType::NativeRule).map(|(_, one)| one).collect();
-    let strange = with_field(rules[0], ResourceType::NativeRule, "action", unknown());
+    let undecodable = with_field(rules[0], ResourceType::NativeRule, "action", unknown());
     let good = with_field(rules[1], ResourceType::NativeRule, "retry", Value::Null);
-    let refused = assembly.apply(ResourceType::NativeRule, vec![strange, good], &[]);
+    let refused = assembly.apply(ResourceType::NativeRule, vec![undecodable, good], &[]);
     assert_eq!(refused.iter().map(|one| &one.name).collect::<Vec<_>>(), [&rules[0].name]);
     assert!(refused[0].why.contains("teleport"), "{refused:?}");
     assert_eq!(assembly.model().unwrap().ports, before.ports);
@@ -78,7 +78,7 @@ fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
 fn a_resource_that_was_never_valid_affects_only_itself() {
     for kind in ResourceType::NATIVE {
         for (name, model) in examples() {
-            let mut resources = written(&model);
+            let mut resources = encoded(&model);
             let Some(one) = resources.iter_mut().find(|(of, _)| *of == kind) else { continue };
             one.1.body = bytes(&unknown());
             let broken = one.1.name.clone();
@@ -89,8 +89,12 @@ fn a_resource_that_was_never_valid_affects_only_itself() {
                 refused.extend(assembly.apply(kind, of_kind.collect(), &[]).into_iter().map(|one| one.name));
             }
             assert_eq!(refused, [broken].into(), "{name}");
-            let came = assembly.model();
-            assert!(came.is_some_and(|came| is_whole(&came)), "{name}: {:?}", assembly.awaits());
+            let received = assembly.model();
+            assert!(
+                received.is_some_and(|received| is_complete(&received)),
+                "{name}: {:?}",
+                assembly.awaits()
+            );
         }
     }
 }
@@ -109,7 +113,7 @@ fn targets(model: &Model) -> Vec<Target> {
 #[test]
 fn requests_to_an_undecodable_cluster_get_500() {
     let model = example("quickstart");
-    let mut resources = written(&model);
+    let mut resources = encoded(&model);
     let cluster = of(&resources, ResourceType::NativeCluster).name.clone();
     resources
         .iter_mut()
@@ -120,26 +124,26 @@ fn requests_to_an_undecodable_cluster_get_500() {
         let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
         assembly.apply(kind, of_kind.collect(), &[]);
     }
-    let came = assembly.model().unwrap();
+    let received = assembly.model().unwrap();
     let mut failed = 0;
-    for (sent, came) in targets(&model).iter().zip(targets(&came)) {
-        match (sent, came) {
+    for (sent, received) in targets(&model).iter().zip(targets(&received)) {
+        match (sent, received) {
             (Target::Cluster(key), Target::Fail(failure)) if key.to_string() == cluster => {
                 assert_eq!(failure.status, 500);
                 failed += 1;
             }
-            (sent, came) => assert_eq!(*sent, came),
+            (sent, received) => assert_eq!(*sent, received),
         }
     }
     assert!(failed > 0);
     let again = assembly.model().unwrap();
-    assert!(Arc::ptr_eq(&came, &again));
+    assert!(Arc::ptr_eq(&received, &again));
 }
 
 /// Covers every truncation, trailing bytes and a wrong name.
 #[test]
 fn a_corrupt_body_is_rejected() {
-    let resources = written(&example("certificates.yaml"));
+    let resources = encoded(&example("certificates.yaml"));
     for (kind, resource) in &resources {
         for end in 0..resource.body.len() {
             let cut = Received { body: resource.body[..end].to_vec(), ..resource.clone() };
@@ -162,7 +166,7 @@ fn a_corrupt_body_is_rejected() {
 #[test]
 fn endpoints_wait_for_nothing() {
     let model = example("quickstart");
-    let resources = written(&model);
+    let resources = encoded(&model);
     let mut assembly = assembly(&resources);
     let before = assembly.model().unwrap();
     let cluster = of(&resources, ResourceType::NativeCluster);
@@ -184,17 +188,17 @@ fn endpoints_wait_for_nothing() {
 #[test]
 fn an_outdated_resource_does_not_wait_for_a_removed_one() {
     for name in ["quickstart", "certificates.yaml"] {
-        let resources = written(&example(name));
+        let resources = encoded(&example(name));
         for (kind, outdated) in &resources {
-            let strange = Received { body: bytes(&unknown()), ..outdated.clone() };
+            let undecodable = Received { body: bytes(&unknown()), ..outdated.clone() };
             for (of, gone) in resources.iter().filter(|(of, one)| (of, &one.name) != (kind, &outdated.name)) {
                 let mut assembly = assembly(&resources);
                 assembly.model().unwrap();
-                assert_eq!(assembly.apply(*kind, vec![strange.clone()], &[]).len(), 1);
+                assert_eq!(assembly.apply(*kind, vec![undecodable.clone()], &[]).len(), 1);
                 assembly.apply(*of, Vec::new(), std::slice::from_ref(&gone.name));
-                let came = assembly.model().unwrap();
+                let received = assembly.model().unwrap();
                 assert_eq!(assembly.awaits(), None, "{}, without {}", outdated.name, gone.name);
-                assert!(is_whole(&came), "{}, without {}", outdated.name, gone.name);
+                assert!(is_complete(&received), "{}, without {}", outdated.name, gone.name);
             }
         }
     }
@@ -202,12 +206,12 @@ fn an_outdated_resource_does_not_wait_for_a_removed_one() {
 
 #[test]
 fn a_removed_resource_is_awaited_again_once_nothing_is_outdated() {
-    let resources = written(&example("quickstart"));
+    let resources = encoded(&example("quickstart"));
     let mut assembly = assembly(&resources);
     let (rule, cluster) =
         (of(&resources, ResourceType::NativeRule), of(&resources, ResourceType::NativeCluster));
-    let strange = Received { body: bytes(&unknown()), ..rule.clone() };
-    assembly.apply(ResourceType::NativeRule, vec![strange], &[]);
+    let undecodable = Received { body: bytes(&unknown()), ..rule.clone() };
+    assembly.apply(ResourceType::NativeRule, vec![undecodable], &[]);
     assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
     assembly.model().unwrap();
     assert_eq!(assembly.awaits(), None);
@@ -222,7 +226,7 @@ fn field<'v>(map: &'v mut Value, name: &str) -> &'v mut Value {
 
 /// The first rule of the quick start as it is served before and after a newer controller edits it.
 fn edited_rule(edit: impl FnOnce(&mut Value)) -> [Arc<Rule>; 2] {
-    let resources = written(&example("quickstart"));
+    let resources = encoded(&example("quickstart"));
     let (mut assembly, sent) = (assembly(&resources), of(&resources, ResourceType::NativeRule));
     let served = |assembly: &mut Assembly| {
         let model = assembly.model().unwrap();
@@ -275,7 +279,7 @@ fn an_unknown_match_beside_an_unknown_filter_is_widened() {
 
 #[test]
 fn a_listener_with_an_unknown_filter_responds_500() {
-    let resources = written(&example("quickstart"));
+    let resources = encoded(&example("quickstart"));
     let (mut assembly, kind) = (assembly(&resources), ResourceType::NativeListener);
     let edited = with_field(of(&resources, kind), kind, "filters", unknown());
     let name = edited.name.clone();

@@ -1,7 +1,7 @@
 //! Neighbouring releases are compatible. `golden/RELEASE.cbor` holds, for each example of that release, its name,
 //! its resources and its model as JSON.
 //!
-//! `GOLDEN=write cargo test -p portcullis-wire --test wire golden` writes the file of this release, while that is being made.
+//! `GOLDEN=write cargo test -p portcullis-wire --test wire golden` writes this release's file, until it is released.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use ciborium::Value;
 use portcullis_ads::{Received, ResourceType};
 use serde::{Deserialize, Serialize};
 
-use super::models::{Typed, assembly, examples, written};
+use super::models::{Typed, assembly, encoded, examples};
 
 #[derive(Deserialize, Serialize)]
 struct Golden {
@@ -31,13 +31,13 @@ fn own() -> PathBuf {
 fn golden() -> Vec<Golden> {
     let of = |(example, model): (String, std::sync::Arc<portcullis_model::Model>)| Golden {
         example,
-        resources: written(&model)
+        resources: encoded(&model)
             .into_iter()
             .map(|(kind, one)| {
                 (kind.url().to_owned(), one.name, ciborium::from_reader(one.body.as_slice()).unwrap())
             })
             .collect(),
-        shown: shown(&assembly(&written(&model)).model().unwrap()),
+        shown: shown(&assembly(&encoded(&model)).model().unwrap()),
     };
     examples().into_iter().map(of).collect()
 }
@@ -93,8 +93,8 @@ fn has_all_of(new: &Value, old: &Value) -> bool {
 fn this_proxy_decodes_the_resources_of_earlier_controllers() {
     for (release, all) in releases() {
         for golden in all {
-            let came = assembly(&typed(&golden)).model().unwrap();
-            let (now, then): (Value, Value) = (json(&shown(&came)), json(&golden.shown));
+            let received = assembly(&typed(&golden)).model().unwrap();
+            let (now, then): (Value, Value) = (json(&shown(&received)), json(&golden.shown));
             assert!(has_all_of(&now, &then), "{release}: {}: {then:?} became {now:?}", golden.example);
         }
     }
@@ -104,8 +104,8 @@ fn this_proxy_decodes_the_resources_of_earlier_controllers() {
 fn earlier_proxies_find_every_field_that_they_know() {
     for (release, all) in releases() {
         for golden in all {
-            let came = assembly(&typed(&golden)).model().unwrap();
-            for (kind, one) in written(&came) {
+            let received = assembly(&typed(&golden)).model().unwrap();
+            for (kind, one) in encoded(&received) {
                 let new: Value = ciborium::from_reader(one.body.as_slice()).unwrap();
                 let old = golden
                     .resources

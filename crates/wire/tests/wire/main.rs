@@ -6,4 +6,4 @@ mod faults;
 mod golden;
 mod models;
 mod order;
-mod whole;
+mod round_trip;

@@ -35,7 +35,7 @@ fn of(path: PathBuf) -> Arc<Model> {
 }
 
 /// A model's encoded resources, ordered by type.
-pub(crate) fn written(model: &Arc<Model>) -> Vec<Typed> {
+pub(crate) fn encoded(model: &Arc<Model>) -> Vec<Typed> {
     all(NativeTranslator::new().update(model))
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn assembly(resources: &[Typed]) -> Assembly {
 }
 
 /// The clusters that a model uses.
-pub(crate) fn led_to(model: &Model) -> Vec<&ClusterKey> {
+pub(crate) fn used_clusters(model: &Model) -> Vec<&ClusterKey> {
     let listeners = || model.ports.values().flat_map(|port| &port.listeners);
     let routes = listeners().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
     let rules = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.clusters());
@@ -65,8 +65,8 @@ pub(crate) fn led_to(model: &Model) -> Vec<&ClusterKey> {
 }
 
 /// Whether a model has every cluster that it uses, with endpoints.
-pub(crate) fn is_whole(model: &Model) -> bool {
-    led_to(model)
+pub(crate) fn is_complete(model: &Model) -> bool {
+    used_clusters(model)
         .into_iter()
         .all(|key| model.clusters.contains_key(key) && model.endpoints.contains_key(&key.endpoints))
 }

@@ -8,10 +8,10 @@ use portcullis_model::Model;
 use portcullis_wire::Assembly;
 use proptest::prelude::*;
 
-use super::models::{Typed, examples, is_whole, written};
+use super::models::{Typed, encoded, examples, is_complete};
 
 static MODELS: LazyLock<Vec<(Arc<Model>, Vec<Typed>)>> = LazyLock::new(|| {
-    examples().into_iter().map(|(_, model)| (Arc::clone(&model), written(&model))).collect()
+    examples().into_iter().map(|(_, model)| (Arc::clone(&model), encoded(&model))).collect()
 });
 
 /// One addition, update or removal of a resource.
@@ -59,7 +59,7 @@ proptest! {
                     prop_assert_eq!(assembly.apply(kind, changed, &gone), []);
                 }
                 if let Some(model) = assembly.model() {
-                    prop_assert!(is_whole(&model));
+                    prop_assert!(is_complete(&model));
                 }
             }
             // By now every type has had a response, even the empty ones.
@@ -82,7 +82,7 @@ proptest! {
         let mut moved = Model::clone(model);
         let emptied = moved.endpoints.keys().map(|key| portcullis_model::Endpoints { key: key.clone(), endpoints: vec![] });
         moved.endpoints = Arc::new(emptied.map(|none| (none.key.clone(), Arc::new(none))).collect());
-        let mut backends = [resources.clone(), written(&Arc::new(moved)), other.get(&MODELS).1.clone()].concat();
+        let mut backends = [resources.clone(), encoded(&Arc::new(moved)), other.get(&MODELS).1.clone()].concat();
         backends.retain(|(kind, _)| matches!(kind, ResourceType::NativeCluster | ResourceType::NativeEndpoints));
         prop_assume!(!backends.is_empty());
 

@@ -11,15 +11,15 @@ use envoy_types::pb::google::protobuf::Any;
 use envoy_types::pb::opentelemetry::proto::common::v1::{AnyValue, KeyValue, KeyValueList, any_value};
 use portcullis_model::{HeaderName, Listener, LogService, LogServiceKind};
 
-use super::Telling;
+use super::EntryKind;
 use crate::routes::Upstreams;
 use crate::telemetry::grpc;
 use crate::values::any;
 
 /// The logger for a service. `None` if the service does not receive this kind of entry.
-pub(super) fn teller(
+pub(super) fn logger(
     service: &LogService,
-    telling: Telling,
+    entry_kind: EntryKind,
     listener: &Listener,
     upstreams: &Upstreams<'_>,
 ) -> Option<(&'static str, Any)> {
@@ -29,10 +29,10 @@ pub(super) fn teller(
         transport_api_version: 2, // V3
         ..CommonGrpcAccessLogConfig::default()
     };
-    match (&service.kind, telling) {
+    match (&service.kind, entry_kind) {
         (
             LogServiceKind::Requests { request_headers, response_headers, response_trailers },
-            Telling::Requests,
+            EntryKind::Requests,
         ) => {
             let config = HttpGrpcAccessLogConfig {
                 common_config: Some(common()),
@@ -42,7 +42,7 @@ pub(super) fn teller(
             };
             Some(("envoy.access_loggers.http_grpc", any(&config)))
         }
-        (LogServiceKind::Connections, Telling::Connections) => {
+        (LogServiceKind::Connections, EntryKind::Connections) => {
             let config = TcpGrpcAccessLogConfig { common_config: Some(common()) };
             Some(("envoy.access_loggers.tcp_grpc", any(&config)))
         }

@@ -50,7 +50,7 @@ fn places(document: &Value, operation: &PatchOperation) -> Result<Vec<String>, S
     let places = found.locations().map(|place| place.to_json_pointer() + below);
     let places: Vec<String> = places.collect::<Vec<_>>().into_iter().rev().collect();
     if places.is_empty() {
-        return Err(format!("{expression} finds nothing"));
+        return Err(format!("{expression} matches nothing"));
     }
     Ok(places)
 }

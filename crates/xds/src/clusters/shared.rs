@@ -33,7 +33,7 @@ pub(crate) fn resource(
         LocalityLbEndpoints {
             locality: Some(EnvoyLocality { zone: index.to_string(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(backend.weight)),
-            lb_endpoints: if chosen.is_empty() { vec![endpoints::nobody()] } else { chosen },
+            lb_endpoints: if chosen.is_empty() { vec![endpoints::closed_port()] } else { chosen },
             ..LocalityLbEndpoints::default()
         }
     });

@@ -22,7 +22,7 @@ use portcullis_model::{Action, FilterOrder, ListenerFilters, Rule};
 
 use super::{external_auth, translator};
 use crate::ambiguous_paths;
-use crate::routes::Site;
+use crate::routes::RuleContext;
 use crate::values::any;
 
 /// The connection manager's filter that runs the chain. Renaming it would drain every connection on upgrade.
@@ -76,18 +76,18 @@ pub(crate) fn placeholder() -> HttpFilter {
 /// The chain of a virtual host: its listener's filters (enabled), the path check, then its rules' filters (disabled).
 pub(crate) fn for_virtual_host<'r>(
     rules: impl Iterator<Item = &'r Rule> + Clone,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> PerFilterConfig {
-    let ListenerFilters::Ask(auths) = &site.listener.filters else { return PerFilterConfig::new() };
+    let ListenerFilters::Ask(auths) = &context.listener.filters else { return PerFilterConfig::new() };
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
-    for filter in external_auth::of_listener(auths, site) {
+    for filter in external_auth::of_listener(auths, context) {
         chain.push(filter.extension());
         configs.insert(filter.name, filter.config.on);
     }
     if rules.clone().any(Rule::is_protected) {
-        chain.extend(ambiguous_paths::in_chain(site.listener));
+        chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let of_rules: BTreeMap<_, _> = rules.flat_map(|rule| ordered(rule, site)).collect();
+    let of_rules: BTreeMap<_, _> = rules.flat_map(|rule| ordered(rule, context)).collect();
     for filter in of_rules.into_values() {
         if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
@@ -98,11 +98,11 @@ pub(crate) fn for_virtual_host<'r>(
 }
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
-pub(crate) fn for_rule(rule: &Rule, site: &Site<'_>) -> PerFilterConfig {
-    let filters: Vec<EnvoyFilter> = ordered(rule, site).into_values().collect();
+pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
+    let filters: Vec<EnvoyFilter> = ordered(rule, context).into_values().collect();
     // A route's chain runs after the virtual host's, and a filter that it repeats moves into it. That is not done where the
     // route may still change, because it could reorder another rule's filters.
-    let is_route_final = site.listener.filters.is_empty();
+    let is_route_final = context.listener.filters.is_empty();
     let own = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
     let own = own.filter(|filter| is_route_final || filter.scope == Scope::Route);
     let chain = own.map(EnvoyFilter::extension).collect();
@@ -115,16 +115,16 @@ pub(crate) fn disabled() -> PerFilterConfig {
 }
 
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
-fn ordered(rule: &Rule, site: &Site<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
+fn ordered(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
     let mut ordered = BTreeMap::new();
     if rule.filters.is_empty() || matches!(rule.action, Action::Fail(_)) {
         return ordered;
     }
-    let order = FilterOrder::new(&site.listener.tuning.filter_order);
+    let order = FilterOrder::new(&context.listener.tuning.filter_order);
     for same_kind in order.sort(&rule.filters).chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
             let position = order.position(filter.kind());
-            let filters = translator(filter).http_filters(index, rule, site).into_iter();
+            let filters = translator(filter).http_filters(index, rule, context).into_iter();
             ordered.extend(filters.map(|filter| ((position, filter.name.clone()), filter)));
         }
     }

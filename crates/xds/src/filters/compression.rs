@@ -18,11 +18,11 @@ use portcullis_model::{Compression, ContentCoding, Rule};
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use crate::names;
-use crate::routes::Site;
+use crate::routes::RuleContext;
 use crate::values::{any, number};
 
 impl Translate for &Compression {
-    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &Site<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let digest = names::digest(self);
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {

@@ -3,6 +3,8 @@
 //!
 //! Each match of a rule with CORS becomes preflight routes, which precede all others of the virtual host, and the
 //! rule's own routes. Both exist twice: for allowed origins, and for all others.
+//!
+//! Preflight routes run none of the rule's filters, so `filterOrder` cannot put ExternalAuth before them.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -16,14 +18,14 @@ use super::Translate;
 use super::external_auth::denials;
 use crate::routes::formatted;
 use crate::routes::matching::{header, narrowed, quoted, route_match};
-use crate::routes::shape::{Action, Route};
+use crate::routes::proto::{Action, Route};
 use crate::values::{exact, matcher, regex};
 
 const ORIGIN: &str = "origin";
-const ASKED_METHOD: &str = "access-control-request-method";
-const ASKED_HEADERS: &str = "access-control-request-headers";
+const REQUEST_METHOD: &str = "access-control-request-method";
+const REQUEST_HEADERS: &str = "access-control-request-headers";
 /// The headers that the gateway sets, overriding the backend's.
-const DECIDED: [&str; 3] =
+const GATEWAY_HEADERS: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
 impl Translate for &Cors {
@@ -35,16 +37,16 @@ impl Translate for &Cors {
 /// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
     let allowed = allowed(cors);
-    let answering = announcing(matched).into_iter().map(|matched| Route {
+    let responses = announcing(matched).into_iter().map(|matched| Route {
         name: name.to_owned(),
         r#match: Some(matched),
         action: Some(Action::DirectResponse(DirectResponseAction { status: 204, ..Default::default() })),
         ..Route::default()
     });
-    let both = answering.flat_map(|refused| {
-        let mut admitted = told(cors, narrowed(refused.clone(), &allowed));
-        tell_preflight(cors, &mut admitted);
-        [admitted, varied(cors, refused)]
+    let both = responses.flat_map(|denied| {
+        let mut admitted = add_allow_headers(cors, narrowed(denied.clone(), &allowed));
+        add_preflight_headers(cors, &mut admitted);
+        [admitted, add_vary(cors, denied)]
     });
     both.collect()
 }
@@ -52,13 +54,16 @@ pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
 /// A rule's own routes, first for allowed origins and then for all others.
 fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     let allowed = allowed(cors);
-    let admitted = plain.clone().into_iter().map(|route| told(cors, narrowed(decided(route), &allowed)));
-    let others = plain.into_iter().map(|route| varied(cors, decided(route)));
-    admitted.chain(others).map(for_refusals_too).collect()
+    let admitted = plain
+        .clone()
+        .into_iter()
+        .map(|route| add_allow_headers(cors, narrowed(strip_backend_headers(route), &allowed)));
+    let others = plain.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
+    admitted.chain(others).map(cover_denials).collect()
 }
 
 /// Moves the response header changes to the filter that also covers denials, if the route has it.
-fn for_refusals_too(mut route: Route) -> Route {
+fn cover_denials(mut route: Route) -> Route {
     if let Some(switch) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
         *switch = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
@@ -81,17 +86,17 @@ pub(crate) fn announcing(matched: &Match) -> Vec<RouteMatch> {
 
 fn preflight(matched: &Match, method: &Option<Arc<str>>) -> RouteMatch {
     let mut preflight = route_match(&Match { method: None, ..matched.clone() });
-    let asked = match method {
-        Some(method) => header(ASKED_METHOD, exact(method)),
-        None => present(ASKED_METHOD),
+    let requested = match method {
+        Some(method) => header(REQUEST_METHOD, exact(method)),
+        None => present(REQUEST_METHOD),
     };
-    preflight.headers.extend([header(":method", exact("OPTIONS")), present(ORIGIN), asked]);
+    preflight.headers.extend([header(":method", exact("OPTIONS")), present(ORIGIN), requested]);
     preflight
 }
 
 fn announced(name: &HeaderName) -> HeaderMatcher {
     let list = format!(r"(?i)(?:.*,)?\s*{}\s*(?:,.*)?", quoted(name.as_str()));
-    header(ASKED_HEADERS, matcher(MatchPattern::SafeRegex(regex(list))))
+    header(REQUEST_HEADERS, matcher(MatchPattern::SafeRegex(regex(list))))
 }
 
 fn present(name: &str) -> HeaderMatcher {
@@ -122,13 +127,13 @@ fn expression(pattern: &OriginPattern) -> String {
 }
 
 /// Removes the backend's CORS headers.
-fn decided(mut route: Route) -> Route {
-    route.response_headers_to_remove.extend(DECIDED.map(str::to_owned));
+fn strip_backend_headers(mut route: Route) -> Route {
+    route.response_headers_to_remove.extend(GATEWAY_HEADERS.map(str::to_owned));
     route
 }
 
 /// Adds `Vary: Origin`, so that caches do not serve one origin's response to another.
-fn varied(cors: &Cors, mut route: Route) -> Route {
+fn add_vary(cors: &Cors, mut route: Route) -> Route {
     if cors.origins != Origins::Any || cors.credentials {
         let mut vary = formatted("vary", "Origin");
         vary.append_action = 0; // APPEND_IF_EXISTS_OR_ADD
@@ -138,8 +143,8 @@ fn varied(cors: &Cors, mut route: Route) -> Route {
 }
 
 /// Adds the headers of every response to an allowed origin.
-fn told(cors: &Cors, route: Route) -> Route {
-    let mut route = varied(cors, route);
+fn add_allow_headers(cors: &Cors, route: Route) -> Route {
+    let mut route = add_vary(cors, route);
     let any = cors.origins == Origins::Any && !cors.credentials;
     let add = &mut route.response_headers_to_add;
     add.push(formatted("access-control-allow-origin", if any { "*" } else { "%REQ(origin)%" }));
@@ -164,13 +169,13 @@ fn told(cors: &Cors, route: Route) -> Route {
 }
 
 /// Adds the headers specific to a preflight response.
-fn tell_preflight(cors: &Cors, route: &mut Route) {
+fn add_preflight_headers(cors: &Cors, route: &mut Route) {
     let methods = match &cors.methods {
-        Listed::All => format!("%REQ({ASKED_METHOD})%"),
+        Listed::All => format!("%REQ({REQUEST_METHOD})%"),
         Listed::Only(methods) => joined(methods, |method| method),
     };
     let headers = match &cors.request_headers {
-        Listed::All => format!("%REQ({ASKED_HEADERS})%"),
+        Listed::All => format!("%REQ({REQUEST_HEADERS})%"),
         Listed::Only(names) => joined(names, HeaderName::as_str),
     };
     let add = &mut route.response_headers_to_add;

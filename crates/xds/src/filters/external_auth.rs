@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
-use crate::routes::Site;
+use crate::routes::RuleContext;
 use crate::values::any;
 
 /// Bytes of the configuration's digest in a filter name.
@@ -29,8 +29,8 @@ enum Owner {
 }
 
 impl Translate for &ExternalAuth {
-    fn http_filters(&self, index: usize, rule: &Rule, site: &Site<'_>) -> Vec<EnvoyFilter> {
-        let mut filters = filters(self, index, Owner::Rule, site);
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let mut filters = filters(self, index, Owner::Rule, context);
         let forwards =
             matches!(&rule.action, Action::Forward(to) if to.backends.iter().any(|one| one.weight > 0));
         if rule.cors().is_some() && !forwards {
@@ -42,17 +42,21 @@ impl Translate for &ExternalAuth {
 }
 
 /// The filters for a listener's ExternalAuths, in order.
-pub(super) fn of_listener(auths: &[ExternalAuth], site: &Site<'_>) -> Vec<EnvoyFilter> {
-    auths.iter().enumerate().flat_map(|(index, auth)| filters(auth, index, Owner::Listener, site)).collect()
+pub(super) fn of_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    auths
+        .iter()
+        .enumerate()
+        .flat_map(|(index, auth)| filters(auth, index, Owner::Listener, context))
+        .collect()
 }
 
 /// The filters for one ExternalAuth. Their names sort in running order, and are equal for rules with equal settings.
-fn filters(auth: &ExternalAuth, index: usize, owner: Owner, site: &Site<'_>) -> Vec<EnvoyFilter> {
-    let pooled = check::config(auth, site.cluster(&auth.cluster), owner);
+fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    let pooled = check::config(auth, context.cluster(&auth.cluster), owner);
     let digest = Sha256::digest(any(&pooled).value);
     let hex: String = digest.iter().take(NAME_BYTES).map(|byte| format!("{byte:02x}")).collect();
     let (detection, checks) = if single_use::is_needed(auth) {
-        let unpooled = check::config(auth, site.single_use_cluster(&auth.cluster), owner);
+        let unpooled = check::config(auth, context.single_use_cluster(&auth.cluster), owner);
         (Some(single_use::detection()), single_use::split(pooled, unpooled).into())
     } else {
         (None, vec![pooled])

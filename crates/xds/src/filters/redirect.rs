@@ -8,9 +8,9 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, Hostname, Match, Redirect};
 
 use super::rewrite;
-use crate::routes::Site;
+use crate::routes::RuleContext;
 use crate::routes::matching::{header, narrowed};
-use crate::routes::shape::{Action, Route};
+use crate::routes::proto::{Action, Route};
 use crate::values::{matcher, regex};
 
 /// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
@@ -18,11 +18,11 @@ pub(crate) fn routes(
     redirect: &Redirect,
     base: Route,
     matched: &Match,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
-    let own = if site.tls { "https" } else { "http" };
-    let target = redirect.target(own, site.listener.port, site.port_offset).ok()?;
-    let host = host(redirect.hostname.as_ref(), site.pattern, target.port.is_some());
+    let own = if context.tls { "https" } else { "http" };
+    let target = redirect.target(own, context.listener.port, context.port_offset).ok()?;
+    let host = host(redirect.hostname.as_ref(), context.pattern, target.port.is_some());
     let action = RedirectAction {
         scheme_rewrite_specifier: redirect
             .scheme
@@ -36,36 +36,37 @@ pub(crate) fn routes(
         response_code: code(redirect.status).into(),
         ..RedirectAction::default()
     };
-    let leading =
+    let redirecting =
         |base: Route, action: RedirectAction| Route { action: Some(Action::Redirect(action)), ..base };
     Some(match host {
-        Host::Told(host) => vec![leading(base, RedirectAction { host_redirect: host, ..action })],
-        Host::Asked => vec![leading(base, action)],
+        Host::Literal(host) => vec![redirecting(base, RedirectAction { host_redirect: host, ..action })],
+        Host::FromRequest => vec![redirecting(base, action)],
         // If the request has a port, the scheme's default port is set explicitly, because Envoy would keep the
         // request's.
-        Host::AskedWithPort => {
+        Host::FromRequestWithPort => {
             let with_port = narrowed(base.clone(), &names_a_port());
-            let told = RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
-            vec![leading(with_port, told), leading(base, action)]
+            let explicit =
+                RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
+            vec![redirecting(with_port, explicit), redirecting(base, action)]
         }
     })
 }
 
 /// The host of a redirect's Location.
 enum Host {
-    Told(String),
+    Literal(String),
     /// The request's host.
-    Asked,
+    FromRequest,
     /// The request's host, which may have a port that must be removed.
-    AskedWithPort,
+    FromRequestWithPort,
 }
 
-fn host(given: Option<&Hostname>, pattern: &HostPattern, port_is_told: bool) -> Host {
+fn host(given: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> Host {
     match (given, pattern) {
-        (Some(name), _) => Host::Told(name.as_str().to_owned()),
-        (None, _) if port_is_told => Host::Asked,
-        (None, HostPattern::Exact(name)) => Host::Told(name.as_str().to_owned()),
-        (None, _) => Host::AskedWithPort,
+        (Some(name), _) => Host::Literal(name.as_str().to_owned()),
+        (None, _) if has_port => Host::FromRequest,
+        (None, HostPattern::Exact(name)) => Host::Literal(name.as_str().to_owned()),
+        (None, _) => Host::FromRequestWithPort,
     }
 }
 

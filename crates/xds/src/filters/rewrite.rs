@@ -5,12 +5,12 @@ use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 use portcullis_model::{PathMatch, PathRewrite, RewriteUrl};
 
 use super::{RouterSettings, Translate};
-use crate::routes::Site;
+use crate::routes::RuleContext;
 use crate::routes::matching::{prefix, quoted};
 use crate::values::regex;
 
 impl Translate for &RewriteUrl {
-    fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _site: &Site<'_>) {
+    fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _site: &RuleContext<'_>) {
         // The last rewrite wins: each starts from the path that the rule matched.
         if let Some(change) = &self.path {
             router.path_rewrite = rewrite(change, path);

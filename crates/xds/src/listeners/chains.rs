@@ -5,8 +5,8 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch};
 use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, TlsServer};
 
-use super::http::{self, Over};
-use super::{in_clear, l4};
+use super::http::{self, Downstream};
+use super::{l4, plaintext};
 use crate::names;
 use crate::routes::{Hostnames, Upstreams, domain, patterns};
 use crate::settings::Settings;
@@ -16,7 +16,7 @@ use crate::values::transport_socket;
 /// Envoy's `transport_protocol` for TLS.
 pub(super) const TLS: &str = "tls";
 /// Envoy's `transport_protocol` for plaintext.
-const CLEAR: &str = "raw_buffer";
+const PLAINTEXT: &str = "raw_buffer";
 
 /// The chains of a port, plaintext first.
 pub(super) fn of_port(
@@ -25,11 +25,11 @@ pub(super) fn of_port(
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> Vec<FilterChain> {
-    let site = Site { address, settings, upstreams, names: server_names(port) };
-    let in_clear = in_clear(port);
-    let clear = (!in_clear.is_empty()).then(|| site.clear(&in_clear));
-    let others = port.listeners.iter().flat_map(|listener| site.chains(listener));
-    clear.into_iter().chain(others).collect()
+    let context = PortContext { address, settings, upstreams, names: server_names(port) };
+    let plaintext = plaintext(port);
+    let plaintext = (!plaintext.is_empty()).then(|| context.plaintext(&plaintext));
+    let others = port.listeners.iter().flat_map(|listener| context.chains(listener));
+    plaintext.into_iter().chain(others).collect()
 }
 
 /// The hostnames of all listeners that accept TLS connections.
@@ -43,22 +43,28 @@ fn server_names(port: &Port) -> Hostnames<'_> {
     port.listeners.iter().filter(takes_tls).map(|listener| &listener.hostname).collect()
 }
 
-struct Site<'m> {
+struct PortContext<'m> {
     address: &'m BindAddress,
     settings: &'m Settings,
     upstreams: &'m Upstreams<'m>,
     names: Hostnames<'m>,
 }
 
-impl Site<'_> {
+impl PortContext<'_> {
     /// The chain for plaintext HTTP. It needs no match if the port has no TLS listeners.
-    fn clear(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
-        let table = names::clear_routes(self.address);
-        let transport_protocol = if self.names.is_empty() { "" } else { CLEAR }.to_owned();
+    fn plaintext(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
+        let table = names::plaintext_routes(self.address);
+        let transport_protocol = if self.names.is_empty() { "" } else { PLAINTEXT }.to_owned();
         FilterChain {
             name: table.to_string(),
             filter_chain_match: Some(FilterChainMatch { transport_protocol, ..FilterChainMatch::default() }),
-            filters: vec![http::manager(&table, &Over::Clear, listeners, self.upstreams, self.settings)],
+            filters: vec![http::manager(
+                &table,
+                &Downstream::Plaintext,
+                listeners,
+                self.upstreams,
+                self.settings,
+            )],
             ..FilterChain::default()
         }
     }
@@ -67,11 +73,11 @@ impl Site<'_> {
         match &listener.protocol {
             ListenerProtocol::Http | ListenerProtocol::Udp(_) => Vec::new(),
             ListenerProtocol::Https(server) | ListenerProtocol::Http3(server) => {
-                vec![self.requests(listener, server.as_deref())]
+                vec![self.https(listener, server.as_deref())]
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.by_name(listener, routes, |chain| match server {
-                    Some(server) => ended(chain, server, self.upstreams),
+                    Some(server) => with_tls(chain, server, self.upstreams),
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
@@ -89,15 +95,15 @@ impl Site<'_> {
     }
 
     /// The chain for HTTPS. Without a certificate it closes connections, so that no broader listener gets them.
-    fn requests(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
+    fn https(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
         let chain = named(names::full(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
         let over = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
-            (ListenerProtocol::Http3(_), Some(port)) => Over::TlsBesideQuic(server, port),
-            _ => Over::Tls(server),
+            (ListenerProtocol::Http3(_), Some(port)) => Downstream::TlsWithQuic(server, port),
+            _ => Downstream::Tls(server),
         };
-        ended(
+        with_tls(
             FilterChain {
                 filters: vec![http::manager(&table, &over, &[listener], self.upstreams, self.settings)],
                 ..chain
@@ -144,7 +150,7 @@ fn named(name: String, pattern: &HostPattern) -> FilterChain {
 }
 
 /// Adds TLS termination to a chain.
-fn ended(chain: FilterChain, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
+fn with_tls(chain: FilterChain, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
     let context = tls::downstream(server, tls::alpn(&server.options), upstreams);
     FilterChain { transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)), ..chain }
 }

@@ -31,38 +31,40 @@ use portcullis_ads::recovery::misdirected_table;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
 use super::{authority, http_filters, quic, tracing};
-use crate::access_log::{self, Site};
+use crate::access_log::{self, LogPoint};
 use crate::names;
-use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_call};
-use crate::settings::{MOST_FIELDS, Settings};
-use crate::values::{any, boolean, duration, number, same_stream};
+use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_grpc_call};
+use crate::settings::{MAX_HEADER_FIELDS, Settings};
+use crate::values::{ads_config_source, any, boolean, duration, number};
 
 /// The default host of HTTP/1.0 requests. It is an IP address, so only listeners without a hostname match it.
 const NO_HOST: &str = "0.0.0.0";
 /// The max-age of the Alt-Svc header, in seconds.
-const ALTERNATIVE_AGE: u32 = 86_400;
+const ALT_SVC_MAX_AGE: u32 = 86_400;
 /// How long a draining connection stays open after its client is notified. For HTTP/2 and 3 one round trip is
 /// enough to receive the requests in flight. For HTTP/1 the close follows a `connection: close` response only after
 /// this time, which delays clients that read until EOF.
 const DRAIN: Duration = Duration::from_secs(1);
 
 /// The downstream transport.
-pub(super) enum Over<'s> {
+pub(super) enum Downstream<'s> {
     /// Plaintext TCP.
-    Clear,
+    Plaintext,
     /// TLS over TCP.
     Tls(&'s TlsServer),
     /// TLS over TCP, with responses advertising HTTP/3 on this port.
-    TlsBesideQuic(&'s TlsServer, u16),
+    TlsWithQuic(&'s TlsServer, u16),
     /// QUIC.
     Quic(&'s TlsServer),
 }
 
-impl<'s> Over<'s> {
+impl<'s> Downstream<'s> {
     fn server(&self) -> Option<&'s TlsServer> {
         match self {
-            Over::Clear => None,
-            Over::Tls(server) | Over::TlsBesideQuic(server, _) | Over::Quic(server) => Some(server),
+            Downstream::Plaintext => None,
+            Downstream::Tls(server) | Downstream::TlsWithQuic(server, _) | Downstream::Quic(server) => {
+                Some(server)
+            }
         }
     }
 
@@ -70,7 +72,7 @@ impl<'s> Over<'s> {
     /// ALPN.
     fn codec(&self) -> CodecType {
         match (self, self.server().map(|server| &*server.options.alpn)) {
-            (Over::Quic(_), _) => CodecType::Http3,
+            (Downstream::Quic(_), _) => CodecType::Http3,
             (_, Some([Alpn::H2])) => CodecType::Http2,
             (_, Some([Alpn::Http11])) => CodecType::Http1,
             _ => CodecType::Auto,
@@ -81,32 +83,33 @@ impl<'s> Over<'s> {
 /// The connection manager that serves these listeners from a route table.
 pub(super) fn manager(
     table: &str,
-    over: &Over<'_>,
+    downstream: &Downstream<'_>,
     listeners: &[&Arc<Listener>],
     upstreams: &Upstreams<'_>,
     settings: &Settings,
 ) -> Filter {
-    let announcement = match over {
-        Over::TlsBesideQuic(_, port) => Some(alternative(*port)),
+    let alt_svc_filter = match downstream {
+        Downstream::TlsWithQuic(_, port) => Some(alt_svc(*port)),
         _ => None,
     };
     let manager = HttpConnectionManager {
-        codec_type: over.codec().into(),
+        codec_type: downstream.codec().into(),
         stat_prefix: "http".to_owned(),
         route_specifier: Some(RouteSpecifier::Rds(Rds {
-            config_source: Some(same_stream()),
+            config_source: Some(ads_config_source()),
             route_config_name: table.to_owned(),
         })),
-        http_filters: http_filters::of(listeners, announcement, upstreams),
-        access_log: access_log::of(listeners, Site::Requests, upstreams),
+        http_filters: http_filters::of(listeners, alt_svc_filter, upstreams),
+        access_log: access_log::of(listeners, LogPoint::Requests, upstreams),
         upgrade_configs: vec![upgrade("websocket")],
         tracing: tracing::of(listeners, upstreams),
-        http3_protocol_options: matches!(over, Over::Quic(_)).then(|| http3(settings)),
+        http3_protocol_options: matches!(downstream, Downstream::Quic(_)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
-        ..read(settings)
+        ..request_settings(settings)
     };
-    let connected = listeners.first().filter(|_| over.server().is_some()).map(|one| names::tls_listener(one));
-    packed(&identify(manager, over.server(), connected.as_deref()))
+    let connected =
+        listeners.first().filter(|_| downstream.server().is_some()).map(|one| names::tls_listener(one));
+    packed(&identify(manager, downstream.server(), connected.as_deref()))
 }
 
 /// A connection manager that responds 421 to every HTTP/3 request for a listener.
@@ -122,8 +125,8 @@ pub(super) fn misdirected(
         route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
         http3_protocol_options: Some(http3(settings)),
         http_filters: vec![http_filters::router(listeners, upstreams)],
-        access_log: access_log::of(listeners, Site::Requests, upstreams),
-        ..read(settings)
+        access_log: access_log::of(listeners, LogPoint::Requests, upstreams),
+        ..request_settings(settings)
     })
 }
 
@@ -135,8 +138,8 @@ fn packed(manager: &HttpConnectionManager) -> Filter {
 }
 
 /// The filter that sets Alt-Svc (RFC 7838 §3) on every response, overriding the backend's.
-fn alternative(port: u16) -> HttpFilter {
-    let header = formatted("alt-svc", &format!("h3=\":{port}\"; ma={ALTERNATIVE_AGE}"));
+fn alt_svc(port: u16) -> HttpFilter {
+    let header = formatted("alt-svc", &format!("h3=\":{port}\"; ma={ALT_SVC_MAX_AGE}"));
     let mutation = Mutation { action: Some(Action::Append(header)) };
     let mutations = Mutations { response_mutations: vec![mutation], ..Mutations::default() };
     let filter = ResponseMutation { mutations: Some(mutations), ..ResponseMutation::default() };
@@ -148,7 +151,7 @@ fn alternative(port: u16) -> HttpFilter {
 }
 
 /// The settings for parsing and limiting requests.
-fn read(settings: &Settings) -> HttpConnectionManager {
+fn request_settings(settings: &Settings) -> HttpConnectionManager {
     HttpConnectionManager {
         normalize_path: Some(boolean(true)),
         merge_slashes: false,
@@ -161,7 +164,7 @@ fn read(settings: &Settings) -> HttpConnectionManager {
         drain_timeout: Some(duration(DRAIN)),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: Some(duration(settings.idle_timeout)),
-            max_headers_count: Some(number(MOST_FIELDS)),
+            max_headers_count: Some(number(MAX_HEADER_FIELDS)),
             headers_with_underscores_action: HeadersWithUnderscoresAction::Allow.into(),
             ..HttpProtocolOptions::default()
         }),
@@ -201,22 +204,22 @@ fn identify(
 ) -> HttpConnectionManager {
     // Only if every certificate is verified, so that backends never see an invalid one.
     let mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
-    let guarded = mode == Some(ClientMode::AllowValidOnly);
+    let validated = mode == Some(ClientMode::AllowValidOnly);
     let details =
-        if guarded { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
+        if validated { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
     HttpConnectionManager {
         use_remote_address: Some(boolean(true)),
         // Envoy would append its own address for clients on the same host.
         skip_xff_append: true,
         // Only internal addresses may set timeouts and retries with x-envoy-* headers, so none is internal.
         internal_address_config: Some(InternalAddressConfig {
-            cidr_ranges: vec![nobody()],
+            cidr_ranges: vec![unused_address()],
             unix_sockets: false,
         }),
         generate_request_id: Some(boolean(true)),
         early_header_mutation_extensions: vec![forwarded(listener)],
         forward_client_cert_details: details.into(),
-        set_current_client_cert_details: guarded.then(|| SetCurrentClientCertDetails {
+        set_current_client_cert_details: validated.then(|| SetCurrentClientCertDetails {
             subject: Some(boolean(true)),
             dns: true,
             uri: true,
@@ -227,7 +230,7 @@ fn identify(
 }
 
 /// An address that no client has. An empty list would mean all private addresses.
-fn nobody() -> CidrRange {
+fn unused_address() -> CidrRange {
     CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) }
 }
 
@@ -256,7 +259,7 @@ fn local_replies() -> LocalReplyConfig {
             RuntimeUInt32 { default_value: status, runtime_key: format!("portcullis.local_{status}") };
         let comparison = Some(ComparisonFilter { op: 0, value: Some(value) }); // EQ
         let status = FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison });
-        let call = FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(is_call()) });
+        let call = FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(is_grpc_call()) });
         let filters = [status, call].map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) });
         let both = FilterSpecifier::AndFilter(AndFilter { filters: filters.into() });
         ResponseMapper {

@@ -11,7 +11,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use portcullis_model::{FilterMove, FilterPlace, Listener};
 
 use super::authority;
-use crate::access_log::{self, Site};
+use crate::access_log::{self, LogPoint};
 use crate::ambiguous_paths;
 use crate::filters::chain;
 use crate::routes::Upstreams;
@@ -28,14 +28,14 @@ type Placed = (&'static str, HttpFilter);
 /// The filters of a connection manager that serves these listeners.
 pub(super) fn of(
     listeners: &[&Arc<Listener>],
-    announcement: Option<HttpFilter>,
+    alt_svc: Option<HttpFilter>,
     upstreams: &Upstreams<'_>,
 ) -> Vec<HttpFilter> {
-    let mutations = announcement.into_iter().map(|filter| (HEADER_MUTATION, filter));
-    let asking = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
+    let mutations = alt_svc.into_iter().map(|filter| (HEADER_MUTATION, filter));
+    let authorization = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
     let counts = listeners.iter().any(|listener| listener.tuning.statistics.calls);
     let statistics = counts.then(|| (GRPC_STATS, calls()));
-    let mut filters: Vec<Placed> = mutations.chain(asking).chain(statistics).collect();
+    let mut filters: Vec<Placed> = mutations.chain(authorization).chain(statistics).collect();
     let moves = listeners.first().map(|listener| &*listener.tuning.filter_order).unwrap_or_default();
     for one in moves {
         filters = moved(filters, one);
@@ -80,7 +80,7 @@ fn calls() -> HttpFilter {
 
 /// The router, which is always the last filter.
 pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> HttpFilter {
-    let upstream_log = access_log::of(listeners, Site::Attempts, upstreams);
+    let upstream_log = access_log::of(listeners, LogPoint::Attempts, upstreams);
     let router = Router { suppress_envoy_headers: true, upstream_log, ..Router::default() };
     HttpFilter {
         name: "envoy.filters.http.router".to_owned(),

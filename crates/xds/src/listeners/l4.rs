@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::r#type::v3::hash_policy::{PolicySpecifier, SourceIp}
 use portcullis_model::{HostPattern, L4Route, L4Routes, Listener, Target};
 use portcullis_routing::L4Table;
 
-use crate::access_log::{self, Site};
+use crate::access_log::{self, LogPoint};
 use crate::names;
 use crate::routes::Upstreams;
 use crate::values::{any, number};
@@ -60,7 +60,7 @@ pub(super) fn connections(
             .into_iter()
             .collect(),
         stat_prefix: "tcp".to_owned(),
-        access_log: access_log::of(&[listener], Site::Requests, upstreams),
+        access_log: access_log::of(&[listener], LogPoint::Requests, upstreams),
         max_connect_attempts: Some(number(CONNECT_ATTEMPTS)),
         cluster_specifier: Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters })),
         ..TcpProxy::default()

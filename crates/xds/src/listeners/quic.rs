@@ -10,7 +10,7 @@ use envoy_types::pb::envoy::config::listener::v3::{
 use envoy_types::pb::envoy::extensions::transport_sockets::quic::v3::QuicDownstreamTransport;
 use portcullis_model::{BindAddress, HostPattern, Listener, ListenerProtocol, Port, TlsServer, Transport};
 
-use super::http::{self, Over};
+use super::http::{self, Downstream};
 use super::udp::socket;
 use crate::routes::{Upstreams, domain};
 use crate::settings::Settings;
@@ -34,7 +34,7 @@ pub(super) fn listener(
     let any = served.iter().find_map(|(_, server)| *server)?;
     let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
         Some(server) => requests(address, listener, server, settings, upstreams),
-        None => ended(listener, http::misdirected(listener, settings, upstreams), any, upstreams),
+        None => with_tls(listener, http::misdirected(listener, settings, upstreams), any, upstreams),
     };
     Some(EnvoyListener {
         name: name.to_owned(),
@@ -83,13 +83,18 @@ fn requests(
 ) -> FilterChain {
     let beside = BindAddress { transport: Transport::Tcp, ..*address };
     let table = names::tls_routes(&beside, listener);
-    let manager = http::manager(&table, &Over::Quic(server), &[listener], upstreams, settings);
-    ended(listener, manager, server, upstreams)
+    let manager = http::manager(&table, &Downstream::Quic(server), &[listener], upstreams, settings);
+    with_tls(listener, manager, server, upstreams)
 }
 
 /// A chain for a listener's server names. A listener without an HTTP/3 certificate presents another listener's and
 /// serves nothing: a QUIC chain cannot close connections, and without a chain a broader listener would get them.
-fn ended(listener: &Listener, manager: Filter, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
+fn with_tls(
+    listener: &Listener,
+    manager: Filter,
+    server: &TlsServer,
+    upstreams: &Upstreams<'_>,
+) -> FilterChain {
     let transport = QuicDownstreamTransport {
         downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()], upstreams)),
         // Early data can be replayed.

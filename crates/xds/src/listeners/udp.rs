@@ -16,14 +16,14 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::{OnMatch, on_match};
 use portcullis_model::{HostPattern, L4Route, Listener, ListenerProtocol, Port, Target};
 
 use super::{filter, l4};
-use crate::access_log::{self, Site};
+use crate::access_log::{self, LogPoint};
 use crate::names;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, udp};
 
 /// The maximum datagram size in bytes. Envoy's default truncates at 1,500.
-const LARGEST: u64 = 65_535;
+const MAX_DATAGRAM_BYTES: u64 = 65_535;
 
 /// The listener of a UDP port. Without a route, datagrams are dropped.
 pub(super) fn listener(
@@ -46,7 +46,7 @@ pub(super) fn listener(
     let proxy = UdpProxyConfig {
         hash_policies: is_hashed.then_some(by_address).into_iter().collect(),
         stat_prefix: "udp".to_owned(),
-        access_log: access_log::of(&port.listeners.iter().collect::<Vec<_>>(), Site::Requests, upstreams),
+        access_log: access_log::of(&port.listeners.iter().collect::<Vec<_>>(), LogPoint::Requests, upstreams),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
         upstream_socket_config: Some(socket()),
         route_specifier: Some(RouteSpecifier::Matcher(always(cluster))),
@@ -80,7 +80,7 @@ fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> S
 
 pub(super) fn socket() -> UdpSocketConfig {
     UdpSocketConfig {
-        max_rx_datagram_size: Some(UInt64Value { value: LARGEST }),
+        max_rx_datagram_size: Some(UInt64Value { value: MAX_DATAGRAM_BYTES }),
         prefer_gro: Some(boolean(true)),
     }
 }

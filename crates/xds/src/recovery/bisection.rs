@@ -12,29 +12,29 @@ pub(crate) struct Bisection<T> {
 
 #[derive(Clone, Debug)]
 struct Group<T> {
-    suspects: Vec<T>,
+    candidates: Vec<T>,
     /// Whether this group must hold a fault if the next one, its other half, passes.
     completes: bool,
 }
 
 impl<T> Bisection<T> {
     /// Starts with candidates that may all be valid.
-    pub(crate) fn among(suspects: Vec<T>) -> Bisection<T> {
-        Bisection { groups: vec![Group { suspects, completes: false }] }
+    pub(crate) fn among(candidates: Vec<T>) -> Bisection<T> {
+        Bisection { groups: vec![Group { candidates, completes: false }] }
     }
 
     /// Starts with candidates of which at least one is faulty, and returns it if there is only one. Those that the
     /// error message names are tested last.
-    pub(crate) fn begin(suspects: Vec<T>, is_named: impl Fn(&T) -> bool) -> (Bisection<T>, Option<T>) {
-        let (named, others): (Vec<T>, Vec<T>) = suspects.into_iter().partition(is_named);
+    pub(crate) fn begin(candidates: Vec<T>, is_named: impl Fn(&T) -> bool) -> (Bisection<T>, Option<T>) {
+        let (named, others): (Vec<T>, Vec<T>) = candidates.into_iter().partition(is_named);
         let mut bisection = Bisection { groups: Vec::new() };
-        let convicted = if named.is_empty() || others.is_empty() {
-            bisection.blame(named.into_iter().chain(others).collect())
+        let faulty = if named.is_empty() || others.is_empty() {
+            bisection.record_failure(named.into_iter().chain(others).collect())
         } else {
             bisection.split(others, named);
             None
         };
-        (bisection, convicted)
+        (bisection, faulty)
     }
 
     /// Whether the search is finished.
@@ -44,40 +44,40 @@ impl<T> Bisection<T> {
 
     /// All candidates that are still undecided.
     pub(crate) fn undecided(&self) -> impl Iterator<Item = &T> {
-        self.groups.iter().rev().flat_map(|group| &group.suspects)
+        self.groups.iter().rev().flat_map(|group| &group.candidates)
     }
 
     /// The undecided candidates that are not part of the current test.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = &T> {
-        self.groups.iter().rev().skip(1).flat_map(|group| &group.suspects)
+        self.groups.iter().rev().skip(1).flat_map(|group| &group.candidates)
     }
 
     /// Records the result of the current test. Returns the item that it proves faulty, if any.
-    pub(crate) fn answer(&mut self, at_fault: bool) -> Option<T> {
-        let asked = self.groups.pop()?;
-        if at_fault {
+    pub(crate) fn record_result(&mut self, failed: bool) -> Option<T> {
+        let sent = self.groups.pop()?;
+        if failed {
             if let Some(other) = self.groups.last_mut() {
                 other.completes = false; // this half explains the failure
             }
-            return self.blame(asked.suspects);
+            return self.record_failure(sent.candidates);
         }
         let completed = self.groups.pop_if(|other| other.completes)?;
-        self.blame(completed.suspects)
+        self.record_failure(completed.candidates)
     }
 
     /// Narrows down a group that holds a fault.
-    fn blame(&mut self, mut suspects: Vec<T>) -> Option<T> {
-        if suspects.len() < 2 {
-            return suspects.pop();
+    fn record_failure(&mut self, mut candidates: Vec<T>) -> Option<T> {
+        if candidates.len() < 2 {
+            return candidates.pop();
         }
-        let second = suspects.split_off(suspects.len() / 2);
-        self.split(suspects, second);
+        let second = candidates.split_off(candidates.len() / 2);
+        self.split(candidates, second);
         None
     }
 
     fn split(&mut self, first: Vec<T>, second: Vec<T>) {
-        self.groups.push(Group { suspects: second, completes: true });
-        self.groups.push(Group { suspects: first, completes: false });
+        self.groups.push(Group { candidates: second, completes: true });
+        self.groups.push(Group { candidates: first, completes: false });
     }
 }
 
@@ -90,26 +90,26 @@ mod tests {
     use super::*;
 
     /// Runs a search to its end. Returns the faulty items and the number of tests.
-    fn find(suspects: usize, bad: &BTreeSet<usize>, named: &BTreeSet<usize>) -> (BTreeSet<usize>, usize) {
-        let all: Vec<usize> = (0..suspects).collect();
+    fn find(candidates: usize, bad: &BTreeSet<usize>, named: &BTreeSet<usize>) -> (BTreeSet<usize>, usize) {
+        let all: Vec<usize> = (0..candidates).collect();
         let (mut bisection, first) = Bisection::begin(all, |one| named.contains(one));
-        let mut convicted: BTreeSet<usize> = first.into_iter().collect();
-        let mut questions = 0;
+        let mut faulty: BTreeSet<usize> = first.into_iter().collect();
+        let mut tests = 0;
         while !bisection.is_over() {
-            questions += 1;
+            tests += 1;
             let waiting: BTreeSet<usize> = bisection.waiting().copied().collect();
-            let asked = (0..suspects).filter(|one| !waiting.contains(one) && !convicted.contains(one));
-            let at_fault = asked.into_iter().any(|one| bad.contains(&one));
-            convicted.extend(bisection.answer(at_fault));
+            let sent = (0..candidates).filter(|one| !waiting.contains(one) && !faulty.contains(one));
+            let failed = sent.into_iter().any(|one| bad.contains(&one));
+            faulty.extend(bisection.record_result(failed));
         }
-        (convicted, questions)
+        (faulty, tests)
     }
 
     #[test]
     fn one_of_1024_takes_fifteen_tests_and_a_named_one_takes_one() {
         let bad = BTreeSet::from([707]);
-        let (convicted, questions) = find(1024, &bad, &BTreeSet::new());
-        assert_eq!((convicted, questions), (bad.clone(), 15));
+        let (faulty, tests) = find(1024, &bad, &BTreeSet::new());
+        assert_eq!((faulty, tests), (bad.clone(), 15));
         assert_eq!(find(1024, &bad, &bad), (bad.clone(), 1));
         assert_eq!(find(1, &BTreeSet::from([0]), &BTreeSet::new()), (BTreeSet::from([0]), 0));
     }
@@ -118,16 +118,16 @@ mod tests {
         /// Whichever items are named, the number of tests stays logarithmic.
         #[test]
         fn exactly_the_faulty_items_are_found(
-            suspects in 1..60_usize,
+            candidates in 1..60_usize,
             bad in prop::collection::btree_set(0..60_usize, 1..6),
             named in prop::collection::btree_set(0..60_usize, 0..6),
         ) {
-            let mut bad: BTreeSet<usize> = bad.into_iter().map(|one| one % suspects).collect();
-            bad.retain(|one| *one < suspects);
-            let (convicted, questions) = find(suspects, &bad, &named);
-            prop_assert_eq!(&convicted, &bad);
-            let halvings = suspects.next_power_of_two().ilog2() as usize + 1;
-            prop_assert!(questions <= 2 * bad.len() * halvings, "{} questions", questions);
+            let mut bad: BTreeSet<usize> = bad.into_iter().map(|one| one % candidates).collect();
+            bad.retain(|one| *one < candidates);
+            let (faulty, tests) = find(candidates, &bad, &named);
+            prop_assert_eq!(&faulty, &bad);
+            let halvings = candidates.next_power_of_two().ilog2() as usize + 1;
+            prop_assert!(tests <= 2 * bad.len() * halvings, "{} questions", tests);
         }
     }
 }

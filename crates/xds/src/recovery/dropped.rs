@@ -8,11 +8,11 @@ use crate::routes::{failing, path_pattern, widened};
 
 /// A rejected rule. It stays dropped until it changes.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Dropped {
+pub(crate) struct RejectedRule {
     /// The version that was rejected.
     pub(crate) rule: Arc<Rule>,
     /// What is served instead.
-    pub(crate) stand_in: StandIn,
+    pub(crate) replacement: Replacement,
     /// Envoy's error message.
     pub(crate) message: Arc<str>,
 }
@@ -21,7 +21,7 @@ pub(crate) struct Dropped {
 ///
 /// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StandIn {
+pub(crate) enum Replacement {
     /// Responds 500 for all its matches.
     Failing,
     /// Responds 500 for its matches, widened to have none of its regular expressions.
@@ -30,28 +30,34 @@ pub(crate) enum StandIn {
     Nothing,
 }
 
-impl Dropped {
-    pub(crate) fn new(rule: &Arc<Rule>, message: &Arc<str>) -> Dropped {
-        Dropped { rule: Arc::clone(rule), stand_in: StandIn::Failing, message: Arc::clone(message) }
+impl RejectedRule {
+    pub(crate) fn new(rule: &Arc<Rule>, message: &Arc<str>) -> RejectedRule {
+        RejectedRule {
+            rule: Arc::clone(rule),
+            replacement: Replacement::Failing,
+            message: Arc::clone(message),
+        }
     }
 
     /// The replacement to try if the current one is rejected too.
-    pub(crate) fn next(&self) -> Option<StandIn> {
-        match self.stand_in {
-            StandIn::Failing => Some(StandIn::Widened),
-            StandIn::Widened if !self.rule.is_protected() => Some(StandIn::Nothing),
-            StandIn::Widened | StandIn::Nothing => None,
+    pub(crate) fn next(&self) -> Option<Replacement> {
+        match self.replacement {
+            Replacement::Failing => Some(Replacement::Widened),
+            Replacement::Widened if !self.rule.is_protected() => Some(Replacement::Nothing),
+            Replacement::Widened | Replacement::Nothing => None,
         }
     }
 
     /// The replacement rule. The table widens its matches later, after ordering them.
-    pub(crate) fn instead(&self) -> Option<Arc<Rule>> {
+    pub(crate) fn replacement_rule(&self) -> Option<Arc<Rule>> {
         let mut rule = failing(&self.rule, Arc::clone(&self.message));
-        match self.stand_in {
+        match self.replacement {
             // A rule that protects nothing does not close its whole host.
-            StandIn::Widened if !self.rule.is_protected() => rule.matches.retain(|one| !widens_to_all(one)),
-            StandIn::Failing | StandIn::Widened => {}
-            StandIn::Nothing => rule.matches.clear(),
+            Replacement::Widened if !self.rule.is_protected() => {
+                rule.matches.retain(|one| !widens_to_all(one))
+            }
+            Replacement::Failing | Replacement::Widened => {}
+            Replacement::Nothing => rule.matches.clear(),
         }
         (!rule.matches.is_empty()).then(|| Arc::new(rule))
     }
@@ -88,12 +94,12 @@ fn expressions(matched: &Match) -> impl Iterator<Item = String> {
 }
 
 /// Whether an error message quotes one of the rule's regular expressions.
-pub(crate) fn quotes(words: &str, rule: &Rule) -> bool {
-    rule.matches.iter().flat_map(expressions).any(|expression| words.contains(&expression))
+pub(crate) fn quotes(error_message: &str, rule: &Rule) -> bool {
+    rule.matches.iter().flat_map(expressions).any(|expression| error_message.contains(&expression))
 }
 
 /// Whether two rules of a route are equal apart from their position in it.
-pub(crate) fn means_the_same(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
+pub(crate) fn is_equivalent(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
     let meaning = |rule: &Rule| (rule.timeouts, rule.id.route.clone());
     Arc::ptr_eq(one, other)
         || (meaning(one) == meaning(other)

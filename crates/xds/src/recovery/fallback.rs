@@ -16,7 +16,7 @@ use portcullis_model::{
 };
 
 use crate::listeners::ListenerSource;
-use crate::routes::Source;
+use crate::routes::TableSource;
 
 impl ListenerRecovery for ListenerSource {
     /// Removes the log file that Envoy cannot open. If the message names none, removes all access logs, because a format or a
@@ -45,7 +45,7 @@ impl ListenerRecovery for ListenerSource {
         let Some(good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
             let usual = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients: None };
             let mut servers = self.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
-            let may_be_weaker = servers.any(|server| demands_more(server, &usual));
+            let may_be_weaker = servers.any(|server| is_stricter(server, &usual));
             return if may_be_weaker { Fallback::Removed } else { Fallback::LastGood };
         };
         let wanted = self.port.listeners.iter();
@@ -53,7 +53,7 @@ impl ListenerRecovery for ListenerSource {
             wanted.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
         let closed = good.changed(|listener| {
             let wanted = wanted.get(&(&listener.hostname, listener.protocol.as_str()))?;
-            let is_weaker = turns_away_more(wanted, &listener.protocol);
+            let is_weaker = closes_more(wanted, &listener.protocol);
             is_weaker
                 .then(|| Listener { protocol: without_connections(&listener.protocol), ..listener.clone() })
         });
@@ -63,15 +63,15 @@ impl ListenerRecovery for ListenerSource {
 
 /// Whether a listener may close connections that its earlier version serves, because of TLS settings or a failing
 /// L4 route.
-fn turns_away_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
-    let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| demands_more(server, earlier));
+fn closes_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
+    let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| is_stricter(server, earlier));
     let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
     earlier.tls().is_some_and(by_tls)
         || changed.any(|route| route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_))))
 }
 
 /// Whether a TLS server may reject clients that an earlier one accepts, by certificate or TLS version.
-fn demands_more(server: &TlsServer, earlier: &TlsServer) -> bool {
+fn is_stricter(server: &TlsServer, earlier: &TlsServer) -> bool {
     let validates = server.clients.as_ref().is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
     (validates && server.clients != earlier.clients)
         || server.options.min_version > earlier.options.min_version
@@ -91,7 +91,7 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
 
 /// Envoy's current route table, with the port's current hostnames, and with 500 for every listener that the
 /// rejected table protects more. `None` if that is no change.
-pub(crate) fn table(rejected: &Source, good: Option<&Source>) -> Option<Source> {
+pub(crate) fn table(rejected: &TableSource, good: Option<&TableSource>) -> Option<TableSource> {
     let before = good.iter().flat_map(|good| &good.listeners).map(|listener| (&listener.hostname, listener));
     let before: HashMap<_, _> = before.collect();
     let mut differs = good.is_some_and(|good| good.others != rejected.others);
@@ -106,7 +106,7 @@ pub(crate) fn table(rejected: &Source, good: Option<&Source>) -> Option<Source> 
         }
     }
     let clusters = good.map(|good| good.clusters.clone()).unwrap_or_default();
-    differs.then(|| Source {
+    differs.then(|| TableSource {
         listeners,
         others: Arc::clone(&rejected.others),
         scheme: rejected.scheme,

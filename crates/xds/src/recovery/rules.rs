@@ -17,261 +17,268 @@ use portcullis_ads::{DroppedRule, Resource};
 use portcullis_model::{Origin, Rule, RuleId};
 
 use super::bisection::Bisection;
-use super::dropped::{Dropped, StandIn, means_the_same, quotes};
+use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes};
 use super::fallback;
-use crate::routes::{Instead, KnownHosts, Source, WidenedRules, failing};
+use crate::routes::{Replacements, TableSource, VirtualHostCache, WidenedRules, failing};
 
 /// The rules of a table that Envoy rejected.
-pub(crate) type DroppedRules = BTreeMap<RuleId, Dropped>;
+pub(crate) type DroppedRules = BTreeMap<RuleId, RejectedRule>;
 
 /// The search state for one table on one Envoy.
 #[derive(Default)]
-pub(crate) struct Rules {
+pub(crate) struct RuleSearch {
     /// The complete table that Envoy should have.
-    whole: Option<Arc<Resource>>,
+    complete: Option<Arc<Resource>>,
     /// The variant that it accepted last.
-    taken: Option<Form>,
+    accepted: Option<Variant>,
     /// The variant that was sent last.
-    asked: Option<Form>,
+    sent: Option<Variant>,
     dropped: DroppedRules,
     /// Rules that another Envoy rejected. They are tried once this one is serving without them.
-    doubted: Vec<RuleId>,
+    untried: Vec<RuleId>,
     search: Option<Bisection<RuleId>>,
     /// The rule last found faulty, while its replacements are being tried.
     replaced: Option<RuleId>,
     /// The error message of the last NACK.
-    words: Arc<str>,
+    error_message: Arc<str>,
     /// The dropped rules as last reported.
-    told: DroppedRules,
+    reported: DroppedRules,
     /// The cached virtual hosts of the variants.
-    hosts: KnownHosts,
+    hosts: VirtualHostCache,
 }
 
 /// A table with some rules replaced.
 #[derive(Clone)]
-struct Form {
-    source: Arc<Source>,
-    instead: Instead,
+struct Variant {
+    source: Arc<TableSource>,
+    replacements: Replacements,
     widened: WidenedRules,
     resource: Arc<Resource>,
 }
 
-impl RouteTableRecovery for Source {
+impl RouteTableRecovery for TableSource {
     fn isolation(&self) -> Box<dyn RuleIsolation> {
-        Box::new(Rules::default())
+        Box::new(RuleSearch::default())
     }
 }
 
-impl Rules {
+impl RuleSearch {
     /// Starts without the rules that another Envoy rejected.
-    pub(crate) fn doubting(dropped: DroppedRules) -> Rules {
-        Rules { doubted: dropped.keys().cloned().collect(), dropped, ..Rules::default() }
+    pub(crate) fn starting_without(dropped: DroppedRules) -> RuleSearch {
+        RuleSearch { untried: dropped.keys().cloned().collect(), dropped, ..RuleSearch::default() }
     }
 
     /// Switches to a new table. Dropped rules that have not changed stay dropped.
-    fn aim(&mut self, whole: &Arc<Resource>, source: &Source) {
+    fn switch_table(&mut self, complete: &Arc<Resource>, source: &TableSource) {
         let rules = LazyCell::new(|| source.rules()); // usually no rule is dropped
         self.dropped
-            .retain(|id, dropped| rules.get(id).is_some_and(|rule| means_the_same(rule, &dropped.rule)));
-        self.doubted.retain(|id| self.dropped.contains_key(id));
-        (self.search, self.replaced, self.asked) = (None, None, None);
-        self.whole = Some(Arc::clone(whole));
+            .retain(|id, dropped| rules.get(id).is_some_and(|rule| is_equivalent(rule, &dropped.rule)));
+        self.untried.retain(|id| self.dropped.contains_key(id));
+        (self.search, self.replaced, self.sent) = (None, None, None);
+        self.complete = Some(Arc::clone(complete));
     }
 
-    fn ask(&mut self, whole: &Arc<Resource>, source: &Arc<Source>) -> Arc<Resource> {
-        if let Some(asked) = &self.asked {
-            return Arc::clone(&asked.resource);
+    fn current_variant(&mut self, complete: &Arc<Resource>, source: &Arc<TableSource>) -> Arc<Resource> {
+        if let Some(sent) = &self.sent {
+            return Arc::clone(&sent.resource);
         }
-        let (instead, widened) = self.instead(source);
-        let resource = match instead.is_empty() {
+        let (replacements, widened) = self.replacements(source);
+        let resource = match replacements.is_empty() {
             true => {
-                self.hosts = KnownHosts::default();
-                Arc::clone(whole)
+                self.hosts = VirtualHostCache::default();
+                Arc::clone(complete)
             }
             false => {
-                let earlier = self.taken.as_ref().map(|taken| &*taken.source);
-                Arc::new(source.table_with(&whole.name, &instead, &widened, earlier, &mut self.hosts))
+                let earlier = self.accepted.as_ref().map(|accepted| &*accepted.source);
+                Arc::new(source.table_with(&complete.name, &replacements, &widened, earlier, &mut self.hosts))
             }
         };
-        self.asked =
-            Some(Form { source: Arc::clone(source), instead, widened, resource: Arc::clone(&resource) });
+        self.sent = Some(Variant {
+            source: Arc::clone(source),
+            replacements,
+            widened,
+            resource: Arc::clone(&resource),
+        });
         resource
     }
 
     /// The replacements for dropped rules and for candidates that are not being tested yet. The latter keep their
     /// old version, unless that lacks a protection of the new one.
-    fn instead(&self, source: &Source) -> (Instead, WidenedRules) {
-        let dropped = self.dropped.iter().map(|(id, dropped)| (id.clone(), dropped.instead()));
-        let mut instead: Instead = dropped.collect();
-        let widened = self.dropped.iter().filter(|(_, dropped)| dropped.stand_in == StandIn::Widened);
+    fn replacements(&self, source: &TableSource) -> (Replacements, WidenedRules) {
+        let dropped = self.dropped.iter().map(|(id, dropped)| (id.clone(), dropped.replacement_rule()));
+        let mut replacements: Replacements = dropped.collect();
+        let widened = self.dropped.iter().filter(|(_, dropped)| dropped.replacement == Replacement::Widened);
         let mut widened: WidenedRules = widened.map(|(id, _)| id.clone()).collect();
-        let Some(search) = &self.search else { return (instead, widened) };
-        let (had, wanted) = (self.taken.as_ref().map(Form::rules).unwrap_or_default(), source.rules());
+        let Some(search) = &self.search else { return (replacements, widened) };
+        let (had, wanted) = (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
         let mut wait = |id: &RuleId| {
             let unprotected =
                 wanted.get(id).filter(|rule| fallback::protects_more(rule, had.get(id).map(|had| &**had)));
-            if unprotected.is_some() || self.taken.as_ref().is_some_and(|taken| taken.widened.contains(id)) {
+            if unprotected.is_some()
+                || self.accepted.as_ref().is_some_and(|accepted| accepted.widened.contains(id))
+            {
                 widened.insert(id.clone());
             }
             let closed = unprotected.map(|rule| Arc::new(failing(rule, Arc::default())));
-            instead.insert(id.clone(), closed.or_else(|| had.get(id).cloned()));
+            replacements.insert(id.clone(), closed.or_else(|| had.get(id).cloned()));
         };
         match self.replaced {
             Some(_) => search.undecided().for_each(&mut wait),
             None => search.waiting().for_each(&mut wait),
         }
-        (instead, widened)
+        (replacements, widened)
     }
 
     /// Moves on to a rule's next replacement. False if none is left, so the rule was not the cause.
     fn replace(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
         match dropped.next() {
-            Some(next) => dropped.stand_in = next,
+            Some(next) => dropped.replacement = next,
             None => drop(self.dropped.remove(id)),
         }
         self.dropped.contains_key(id)
     }
 
     /// Records that a tested rule is faulty. False if there are no candidates.
-    fn blame(&mut self, source: &Source, message: &str) -> bool {
-        self.words = message.into();
-        let convicted = match &mut self.search {
-            Some(search) => search.answer(true),
+    fn record_failure(&mut self, source: &TableSource, message: &str) -> bool {
+        self.error_message = message.into();
+        let faulty = match &mut self.search {
+            Some(search) => search.record_result(true),
             None => {
-                let suspects = self.suspects(source);
-                if suspects.is_empty() {
+                let candidates = self.candidates(source);
+                if candidates.is_empty() {
                     return false;
                 }
                 let rules = source.rules();
                 let is_named = |id: &RuleId| rules.get(id).is_some_and(|rule| quotes(message, rule));
-                let (search, convicted) = Bisection::begin(suspects, is_named);
+                let (search, faulty) = Bisection::begin(candidates, is_named);
                 self.search = Some(search);
-                convicted
+                faulty
             }
         };
-        self.convict(convicted);
+        self.drop_rule(faulty);
         true
     }
 
-    fn convict(&mut self, convicted: Option<RuleId>) {
-        let Some(id) = convicted else { return };
-        let source = self.asked.as_ref().map(|asked| &asked.source);
+    fn drop_rule(&mut self, faulty: Option<RuleId>) {
+        let Some(id) = faulty else { return };
+        let source = self.sent.as_ref().map(|sent| &sent.source);
         let Some(rule) = source.and_then(|source| source.rules().get(&id).map(|rule| Arc::clone(rule)))
         else {
             return;
         };
-        self.dropped.insert(id.clone(), Dropped::new(&rule, &self.words));
+        self.dropped.insert(id.clone(), RejectedRule::new(&rule, &self.error_message));
         self.replaced = Some(id);
     }
 
     /// The rules that Envoy does not have yet, at any position in their route.
-    fn suspects(&self, source: &Source) -> Vec<RuleId> {
-        let had = self.taken.as_ref().map(Form::rules).unwrap_or_default();
+    fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
+        let had = self.accepted.as_ref().map(Variant::rules).unwrap_or_default();
         let mut by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
         for (id, rule) in &had {
             by_route.entry(&id.route).or_default().push(rule);
         }
         let is_known = |rule: &Arc<Rule>| {
             let had = by_route.get(&rule.id.route).into_iter().flatten();
-            had.into_iter().any(|had| means_the_same(had, rule))
+            had.into_iter().any(|had| is_equivalent(had, rule))
         };
         let rules = source.rules().into_iter();
-        let suspects = rules.filter(|(id, rule)| !self.dropped.contains_key(id) && !is_known(rule));
-        suspects.map(|(id, _)| id.clone()).collect()
+        let candidates = rules.filter(|(id, rule)| !self.dropped.contains_key(id) && !is_known(rule));
+        candidates.map(|(id, _)| id.clone()).collect()
     }
 
     /// The dropped rules, once the search is over and Envoy serves the result. `None` if already reported.
-    pub(crate) fn news(&mut self) -> Option<DroppedRules> {
-        let undecided = self.search.is_some() || self.replaced.is_some() || !self.doubted.is_empty();
-        let version = |form: &Option<Form>| form.as_ref().map(|form| Arc::clone(&form.resource.version));
-        if undecided || version(&self.asked) != version(&self.taken) || self.told == self.dropped {
+    pub(crate) fn unreported(&mut self) -> Option<DroppedRules> {
+        let undecided = self.search.is_some() || self.replaced.is_some() || !self.untried.is_empty();
+        let version =
+            |variant: &Option<Variant>| variant.as_ref().map(|variant| Arc::clone(&variant.resource.version));
+        if undecided || version(&self.sent) != version(&self.accepted) || self.reported == self.dropped {
             return None;
         }
-        self.told.clone_from(&self.dropped);
+        self.reported.clone_from(&self.dropped);
         Some(self.dropped.clone())
     }
 }
 
-impl RuleIsolation for Rules {
-    fn variant(&mut self, whole: &Arc<Resource>, has: Option<&Arc<str>>) -> Arc<Resource> {
-        let Some(source) = &whole.table_recovery::<Source>() else { return Arc::clone(whole) };
-        if self.whole.as_ref().is_none_or(|before| before.version != whole.version) {
-            self.aim(whole, source);
+impl RuleIsolation for RuleSearch {
+    fn variant(&mut self, complete: &Arc<Resource>, has: Option<&Arc<str>>) -> Arc<Resource> {
+        let Some(source) = &complete.table_recovery::<TableSource>() else { return Arc::clone(complete) };
+        if self.complete.as_ref().is_none_or(|before| before.version != complete.version) {
+            self.switch_table(complete, source);
         }
         loop {
-            let form = self.ask(whole, source);
+            let variant = self.current_variant(complete, source);
             // A variant that Envoy already has need not be sent.
-            if has != Some(&form.version) || !self.ack(&form.version) {
-                return form;
+            if has != Some(&variant.version) || !self.ack(&variant.version) {
+                return variant;
             }
         }
     }
 
     fn ack(&mut self, version: &str) -> bool {
-        let Some(asked) = self.asked.as_ref().filter(|asked| *asked.resource.version == *version) else {
+        let Some(sent) = self.sent.as_ref().filter(|sent| *sent.resource.version == *version) else {
             return false;
         };
-        self.taken = Some(asked.clone());
+        self.accepted = Some(sent.clone());
         match (self.replaced.take(), &mut self.search) {
             (None, Some(search)) => {
-                let convicted = search.answer(false);
-                self.convict(convicted);
+                let faulty = search.record_result(false);
+                self.drop_rule(faulty);
             }
-            (None, None) if !self.doubted.is_empty() => {
-                let doubted = mem::take(&mut self.doubted);
-                doubted.iter().for_each(|id| drop(self.dropped.remove(id)));
-                self.search = Some(Bisection::among(doubted));
+            (None, None) if !self.untried.is_empty() => {
+                let untried = mem::take(&mut self.untried);
+                untried.iter().for_each(|id| drop(self.dropped.remove(id)));
+                self.search = Some(Bisection::among(untried));
             }
             (None, None) => return false,
             (Some(_), _) => {}
         }
         self.search.take_if(|search| search.is_over());
-        self.asked = None;
+        self.sent = None;
         true
     }
 
-    fn nack(&mut self, refused: &Arc<Resource>, message: &str) -> NackOutcome {
-        let (Some(whole), Some(asked)) = (&self.whole, &self.asked) else {
-            return NackOutcome::TableRejected(Arc::clone(refused));
+    fn nack(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome {
+        let (Some(complete), Some(sent)) = (&self.complete, &self.sent) else {
+            return NackOutcome::TableRejected(Arc::clone(rejected));
         };
-        if asked.resource.version != refused.version {
-            return NackOutcome::Continue; // that was of an earlier table
+        if sent.resource.version != rejected.version {
+            return NackOutcome::Continue; // the NACK is for an earlier variant
         }
-        let (whole, source) = (Arc::clone(whole), Arc::clone(&asked.source));
+        let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
         let goes_on = match self.replaced.clone() {
             Some(id) => self.replace(&id),
-            None => self.blame(&source, message),
+            None => self.record_failure(&source, message),
         };
-        self.asked = None;
+        self.sent = None;
         if goes_on {
             return NackOutcome::Continue;
         }
         (self.search, self.replaced) = (None, None);
-        NackOutcome::TableRejected(whole)
+        NackOutcome::TableRejected(complete)
     }
 
     fn fail_closed(&self) -> Option<Resource> {
-        let whole = self.whole.as_ref()?;
+        let complete = self.complete.as_ref()?;
         let closed = fallback::table(
-            &*whole.table_recovery::<Source>()?,
-            self.taken.as_ref().map(|taken| &*taken.source),
+            &*complete.table_recovery::<TableSource>()?,
+            self.accepted.as_ref().map(|accepted| &*accepted.source),
         )?;
-        let none = (Instead::new(), WidenedRules::new());
-        let (instead, widened) =
-            self.taken.as_ref().map_or((&none.0, &none.1), |it| (&it.instead, &it.widened));
-        Some(closed.table_with(&whole.name, instead, widened, None, &mut KnownHosts::default()))
+        let none = (Replacements::new(), WidenedRules::new());
+        let (replacements, widened) =
+            self.accepted.as_ref().map_or((&none.0, &none.1), |it| (&it.replacements, &it.widened));
+        Some(closed.table_with(&complete.name, replacements, widened, None, &mut VirtualHostCache::default()))
     }
 
     fn take_report(&mut self) -> Option<DroppedRulesReport> {
-        let dropped = self.news()?;
-        let rule = |(id, dropped): (&RuleId, &Dropped)| DroppedRule {
+        let dropped = self.unreported()?;
+        let rule = |(id, dropped): (&RuleId, &RejectedRule)| DroppedRule {
             rule: id.clone(),
             message: Arc::clone(&dropped.message),
         };
         Some(DroppedRulesReport {
             rules: dropped.iter().map(rule).collect(),
-            for_new_proxy: Arc::new(move || Box::new(Rules::doubting(dropped.clone()))),
+            for_new_proxy: Arc::new(move || Box::new(RuleSearch::starting_without(dropped.clone()))),
         })
     }
 
@@ -279,18 +286,18 @@ impl RuleIsolation for Rules {
         !self.dropped.is_empty()
     }
 
-    fn resume(&mut self, accepted: Option<&str>) {
-        let Rules { taken, dropped, doubted, .. } = mem::take(self);
-        let taken = taken.filter(|taken| Some(&*taken.resource.version) == accepted);
-        *self = Rules { taken, dropped, doubted, ..Rules::default() };
+    fn resume(&mut self, version: Option<&str>) {
+        let RuleSearch { accepted, dropped, untried, .. } = mem::take(self);
+        let accepted = accepted.filter(|accepted| Some(&*accepted.resource.version) == version);
+        *self = RuleSearch { accepted, dropped, untried, ..RuleSearch::default() };
     }
 }
 
-impl Form {
+impl Variant {
     /// The rules of this variant.
     fn rules(&self) -> BTreeMap<RuleId, Arc<Rule>> {
         let own = |(id, rule): (&RuleId, &Arc<Rule>)| {
-            let rule = self.instead.get(id).map_or_else(|| Some(Arc::clone(rule)), Clone::clone);
+            let rule = self.replacements.get(id).map_or_else(|| Some(Arc::clone(rule)), Clone::clone);
             Some((id.clone(), rule?))
         };
         self.source.rules().into_iter().filter_map(own).collect()

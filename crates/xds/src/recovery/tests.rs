@@ -17,9 +17,9 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Endpoint;
 
-use super::rules::tests::{BAD, Like, id, table};
+use super::rules::tests::{BAD, RuleKind, id, table};
 
-const POISONED: [Like; 3] = [Like::Good(0), Like::BadMatch, Like::Good(1)];
+const POISONED: [RuleKind; 3] = [RuleKind::Good(0), RuleKind::BadMatch, RuleKind::Good(1)];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct TestServer {
@@ -117,7 +117,7 @@ impl MockEnvoy {
 }
 
 fn expected() -> String {
-    table(&POISONED.map(Like::served)).version.to_string()
+    table(&POISONED.map(RuleKind::served)).version.to_string()
 }
 
 /// The next stream gets the report again, but no table.
@@ -135,7 +135,7 @@ async fn a_dropped_rule_is_reported_until_it_is_fixed() {
     let mut envoy = server.connect("a", "1.40.0", &poisoned.name, Some(expected())).await;
     assert_eq!(server.dropped_rules(&mut envoy).await, dropped);
 
-    let fixed = table(&[Like::Good(0), Like::Good(2), Like::Good(1)]);
+    let fixed = table(&[RuleKind::Good(0), RuleKind::Good(2), RuleKind::Good(1)]);
     server.publish(&fixed);
     assert_eq!(server.dropped_rules(&mut envoy).await, []);
     assert_eq!(envoy.received, [fixed.version.to_string()]);

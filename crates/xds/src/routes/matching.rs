@@ -10,7 +10,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch, canonical_path};
 
-use super::shape::Route;
+use super::proto::Route;
 use super::{expression, query};
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
@@ -37,7 +37,7 @@ pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
         ))),
     });
     let call = match &wanted.path {
-        PathMatch::Call(call) => std::iter::once(is_call()).chain(has_names(call)).collect(),
+        PathMatch::Call(call) => std::iter::once(is_grpc_call()).chain(has_names(call)).collect(),
         _ => Vec::new(),
     };
     RouteMatch {
@@ -49,7 +49,7 @@ pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
 }
 
 /// Matches gRPC calls. Envoy's own test covers fewer content types, and not gRPC-Web.
-pub(crate) fn is_call() -> HeaderMatcher {
+pub(crate) fn is_grpc_call() -> HeaderMatcher {
     let kind = matcher(MatchPattern::Prefix("application/grpc".to_owned()));
     header("content-type", StringMatcher { ignore_case: true, ..kind })
 }

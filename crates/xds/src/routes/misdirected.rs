@@ -4,7 +4,7 @@ use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use portcullis_model::Listener;
 
 use super::matching::{header, narrowed};
-use super::{rule, shape};
+use super::{proto, rule};
 use crate::filters::chain;
 use crate::names;
 use crate::values::exact;
@@ -14,8 +14,8 @@ use crate::values::exact;
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 
 /// The first route of each virtual host of a TLS listener. It matches requests on other listeners' connections.
-pub(super) fn of_other_listeners(listener: &Listener) -> shape::Route {
+pub(super) fn of_other_listeners(listener: &Listener) -> proto::Route {
     let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
     let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };
-    shape::Route { typed_per_filter_config: chain::disabled(), ..narrowed(rule::catching(421), &other) }
+    proto::Route { typed_per_filter_config: chain::disabled(), ..narrowed(rule::catch_all(421), &other) }
 }

@@ -20,28 +20,28 @@ const UNPROCESSED: &str = "connect-failure,refused-stream";
 
 /// How often Envoy reselects to find an untried endpoint. The one that just failed has the fewest requests, so it
 /// is selected most often: three times in four if there are two.
-const DRAWS: i64 = 50;
+const HOST_SELECTION_ATTEMPTS: i64 = 50;
 
 /// Envoy's defaults, which are left out of the configuration.
-const ENVOYS_ATTEMPTS: u32 = 1;
-const ENVOYS_BACKOFF: Duration = Duration::from_millis(25);
+const DEFAULT_ATTEMPTS: u32 = 1;
+const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
 
 /// The maximum backoff as a multiple of the base, as in Envoy's default.
-const LONGEST: u32 = 10;
+const MAX_BACKOFF_FACTOR: u32 = 10;
 
 /// Whether a rule has the default policy.
-pub(super) fn is_usual(rule: &Rule) -> bool {
+pub(super) fn is_default(rule: &Rule) -> bool {
     rule.retry.is_none() && rule.timeouts.backend_request.is_none()
 }
 
 /// The default policy: one retry on another endpoint after a connection failure.
-pub(crate) fn usual() -> RetryPolicy {
+pub(crate) fn default_policy() -> RetryPolicy {
     policy(None, &Timeouts::default())
 }
 
 /// The policy of a rule's routes. `None` if its clusters have it.
 pub(super) fn own(rule: &Rule) -> Option<RetryPolicy> {
-    (!is_usual(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
+    (!is_default(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
 }
 
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
@@ -52,24 +52,24 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     let by_code = if codes.is_empty() { "" } else { ",retriable-status-codes" };
     RetryPolicy {
         retry_on: format!("{UNPROCESSED}{by_code}"),
-        num_retries: (attempts != ENVOYS_ATTEMPTS).then(|| number(attempts)),
+        num_retries: (attempts != DEFAULT_ATTEMPTS).then(|| number(attempts)),
         per_try_timeout: timeouts.backend_request.map(duration),
         retriable_status_codes: codes.iter().map(|code| u32::from(*code)).collect(),
-        retry_back_off: (backoff != ENVOYS_BACKOFF).then(|| pauses(backoff)),
+        retry_back_off: (backoff != DEFAULT_BACKOFF).then(|| back_off(backoff)),
         retry_host_predicate: vec![RetryHostPredicate {
             name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
             config_type: Some(retry_host_predicate::ConfigType::TypedConfig(any(&PreviousHostsPredicate {}))),
         }],
-        host_selection_retry_max_attempts: DRAWS,
+        host_selection_retry_max_attempts: HOST_SELECTION_ATTEMPTS,
         ..RetryPolicy::default()
     }
 }
 
-fn pauses(backoff: Duration) -> RetryBackOff {
+fn back_off(backoff: Duration) -> RetryBackOff {
     // Envoy's backoff is in whole milliseconds, and at least one.
     let base = backoff.max(Duration::from_millis(1));
     RetryBackOff {
         base_interval: Some(duration(base)),
-        max_interval: Some(duration(base.saturating_mul(LONGEST))),
+        max_interval: Some(duration(base.saturating_mul(MAX_BACKOFF_FACTOR))),
     }
 }

@@ -13,18 +13,18 @@ use portcullis_model::{Filter, Forward, Rule, Target, WeightedBackend};
 use portcullis_routing::Ordered;
 
 use super::matching::{self, route_match};
-use super::shape::{Action, Route};
-use super::{Site, retry, split};
+use super::proto::{Action, Route};
+use super::{RuleContext, retry, split};
 use crate::filters::{self, HeaderSettings, RouterSettings, chain, redirect};
 use crate::values::{duration, number};
 use crate::{ambiguous_paths, names};
 
 /// The routes of a match, to be tried in this order.
-pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
+pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Route> {
     let rule = &**ordered.rule;
     let matched = route_match(ordered.matched);
-    let typed_per_filter_config = chain::for_rule(rule, site);
-    let metadata = ambiguous_paths::of_rule(rule, site.listener);
+    let typed_per_filter_config = chain::for_rule(rule, context);
+    let metadata = ambiguous_paths::of_rule(rule, context.listener);
     let base = Route {
         name: name(ordered),
         r#match: Some(matched),
@@ -33,14 +33,14 @@ pub(super) fn routes(ordered: &Ordered<'_>, site: &Site<'_>) -> Vec<Route> {
         ..Route::default()
     };
     let routes = match &rule.action {
-        portcullis_model::Action::Fail(failure) => vec![answering(base, failure.status)],
+        portcullis_model::Action::Fail(failure) => vec![direct_response(base, failure.status)],
         portcullis_model::Action::Redirect(target) => {
-            match redirect::routes(target, base.clone(), ordered.matched, site) {
+            match redirect::routes(target, base.clone(), ordered.matched, context) {
                 Some(routes) => routes.into_iter().map(|route| with_headers(route, rule)).collect(),
-                None => vec![answering(base, 500)],
+                None => vec![direct_response(base, 500)],
             }
         }
-        portcullis_model::Action::Forward(forward) => forwarding(base, rule, forward, ordered, site),
+        portcullis_model::Action::Forward(forward) => forwarding(base, rule, forward, ordered, context),
     };
     filters::expand_routes(rule, routes)
 }
@@ -52,21 +52,21 @@ pub(super) fn name(ordered: &Ordered<'_>) -> String {
 }
 
 /// A route that responds to every request with this status.
-pub(super) fn catching(status: u16) -> Route {
-    answering(Route { r#match: Some(matching::everything()), ..Route::default() }, status)
+pub(super) fn catch_all(status: u16) -> Route {
+    direct_response(Route { r#match: Some(matching::everything()), ..Route::default() }, status)
 }
 
 /// The route for requests that match no rule.
-pub(super) fn not_found(site: &Site<'_>) -> Route {
-    exempt(catching(404), site)
+pub(super) fn not_found(context: &RuleContext<'_>) -> Route {
+    exempt(catch_all(404), context)
 }
 
 /// Exempts a route that serves no rule from the ambiguous path check.
-pub(super) fn exempt(route: Route, site: &Site<'_>) -> Route {
-    Route { metadata: ambiguous_paths::exempt(site.listener), ..route }
+pub(super) fn exempt(route: Route, context: &RuleContext<'_>) -> Route {
+    Route { metadata: ambiguous_paths::exempt(context.listener), ..route }
 }
 
-fn answering(route: Route, status: u16) -> Route {
+fn direct_response(route: Route, status: u16) -> Route {
     let action = DirectResponseAction { status: status.into(), ..DirectResponseAction::default() };
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
@@ -84,23 +84,23 @@ fn forwarding(
     rule: &Rule,
     forward: &Forward,
     ordered: &Ordered<'_>,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Vec<Route> {
     let shares: Vec<&WeightedBackend> =
         forward.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*shares {
-        [] => vec![answering(base, 503)],
-        [only] => vec![single(base, rule, only, ordered, site)],
+        [] => vec![direct_response(base, 503)],
+        [only] => vec![single(base, rule, only, ordered, context)],
         several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {
             // Envoy can rewrite the path per route, but not per weighted cluster.
             split::by_share(several, |backend, fraction| {
-                let mut route = single(base.clone(), rule, backend, ordered, site);
+                let mut route = single(base.clone(), rule, backend, ordered, context);
                 route.r#match =
                     route.r#match.map(|matched| RouteMatch { runtime_fraction: fraction, ..matched });
                 route
             })
         }
-        several => vec![weighted(base, rule, several, ordered, site)],
+        several => vec![weighted(base, rule, several, ordered, context)],
     }
 }
 
@@ -110,11 +110,11 @@ fn single(
     rule: &Rule,
     backend: &WeightedBackend,
     ordered: &Ordered<'_>,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Route {
     let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
-    let mut action = action(rule, ordered, &backend.filters, site);
-    action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, site)));
+    let mut action = action(rule, ordered, &backend.filters, context);
+    action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, context)));
     action.host_rewrite_specifier = host.map(HostRewriteSpecifier::HostRewriteLiteral);
     Route {
         action: Some(Action::Route(action)),
@@ -132,12 +132,12 @@ fn weighted(
     rule: &Rule,
     backends: &[&WeightedBackend],
     ordered: &Ordered<'_>,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Route {
     let clusters = backends.iter().map(|backend| {
         let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
         ClusterWeight {
-            name: cluster(&backend.target, rule, site),
+            name: cluster(&backend.target, rule, context),
             weight: Some(number(backend.weight)),
             request_headers_to_add: request.to_add(),
             request_headers_to_remove: request.to_remove(),
@@ -148,14 +148,14 @@ fn weighted(
         }
     });
     let clusters = WeightedCluster { clusters: clusters.collect(), ..WeightedCluster::default() };
-    let mut action = action(rule, ordered, &[], site);
+    let mut action = action(rule, ordered, &[], context);
     action.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(clusters));
     Route { action: Some(Action::Route(action)), ..base }
 }
 
 /// The parts of the action that do not name a cluster.
-fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_>) -> RouteAction {
-    let router = RouterSettings::new(rule, backend, &ordered.matched.path, site);
+fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], context: &RuleContext<'_>) -> RouteAction {
+    let router = RouterSettings::new(rule, backend, &ordered.matched.path, context);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         // Zero means no timeout. Envoy's default would be 15 s.
@@ -168,9 +168,9 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], site: &Site<'_
 }
 
 /// The name of a backend's cluster.
-fn cluster(target: &Target, rule: &Rule, site: &Site<'_>) -> String {
+fn cluster(target: &Target, rule: &Rule, context: &RuleContext<'_>) -> String {
     match target {
-        Target::Cluster(key) => site.backend(key, rule),
+        Target::Cluster(key) => context.backend(key, rule),
         Target::Fail(failure) if failure.status == 503 => names::NO_ENDPOINTS.to_owned(),
         Target::Fail(_) => names::ABSENT.to_owned(),
     }

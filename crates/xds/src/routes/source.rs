@@ -7,19 +7,19 @@ use portcullis_ads::Resource;
 use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
 
 use super::table::Table;
-use super::{KnownHosts, Scheme, Upstreams};
+use super::{Scheme, Upstreams, VirtualHostCache};
 use crate::backends::Backends;
 use crate::values::encode;
 
 /// The replacement of each rule. `None` leaves the rule out.
-pub(crate) type Instead = BTreeMap<RuleId, Option<Arc<Rule>>>;
+pub(crate) type Replacements = BTreeMap<RuleId, Option<Arc<Rule>>>;
 
 /// Rules whose matches are [`super::widened()`] and respond 500.
 pub(crate) type WidenedRules = BTreeSet<RuleId>;
 
 /// The input of one route table.
 #[derive(Debug)]
-pub(crate) struct Source {
+pub(crate) struct TableSource {
     pub(crate) listeners: Vec<Arc<Listener>>,
     /// For a TLS table, the hostnames of all listeners that share its port.
     pub(crate) others: Arc<[HostPattern]>,
@@ -28,7 +28,7 @@ pub(crate) struct Source {
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
 
-impl Source {
+impl TableSource {
     /// The rules. A route attached to several listeners counts once.
     pub(crate) fn rules(&self) -> BTreeMap<&RuleId, &Arc<Rule>> {
         let routes = self.listeners.iter().flat_map(|listener| routes(listener));
@@ -40,7 +40,7 @@ impl Source {
         &self,
         name: &Arc<str>,
         upstreams: &Upstreams<'_>,
-        hosts: &mut KnownHosts,
+        hosts: &mut VirtualHostCache,
     ) -> Resource {
         self.table_of(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
@@ -49,12 +49,12 @@ impl Source {
     pub(crate) fn table_with(
         &self,
         name: &Arc<str>,
-        instead: &Instead,
+        replacements: &Replacements,
         widened: &WidenedRules,
-        earlier: Option<&Source>,
-        hosts: &mut KnownHosts,
+        earlier: Option<&TableSource>,
+        hosts: &mut VirtualHostCache,
     ) -> Resource {
-        let listeners: Vec<_> = self.listeners.iter().map(|listener| with(listener, instead)).collect();
+        let listeners: Vec<_> = self.listeners.iter().map(|listener| with(listener, replacements)).collect();
         let clusters = earlier.into_iter().chain([self]).flat_map(|source| &source.clusters);
         let clusters = clusters.map(|cluster| (cluster.key.clone(), Arc::clone(cluster))).collect();
         let model = Model { clusters: Arc::new(clusters), ..Model::default() };
@@ -71,7 +71,7 @@ impl Source {
         listeners: &[Arc<Listener>],
         widened: &WidenedRules,
         upstreams: &Upstreams<'_>,
-        hosts: &mut KnownHosts,
+        hosts: &mut VirtualHostCache,
     ) -> Resource {
         let table = Table { listeners, port: &self.others, scheme: self.scheme, widened };
         let table = table.build(name, upstreams, hosts);
@@ -88,8 +88,8 @@ fn origins(listener: &Listener) -> impl Iterator<Item = Origin> {
     std::iter::once(listener.id.owner.clone()).chain(routes(listener).map(|route| route.origin.clone()))
 }
 
-fn with(listener: &Arc<Listener>, instead: &Instead) -> Arc<Listener> {
-    let concerned = |route: &Arc<Route>| route.rules.iter().any(|rule| instead.contains_key(&rule.id));
+fn with(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
+    let concerned = |route: &Arc<Route>| route.rules.iter().any(|rule| replacements.contains_key(&rule.id));
     if !routes(listener).any(concerned) {
         return Arc::clone(listener);
     }
@@ -97,7 +97,7 @@ fn with(listener: &Arc<Listener>, instead: &Instead) -> Arc<Listener> {
         if !concerned(route) {
             return Arc::clone(route);
         }
-        let rules = route.rules.iter().filter_map(|rule| match instead.get(&rule.id) {
+        let rules = route.rules.iter().filter_map(|rule| match replacements.get(&rule.id) {
             Some(other) => other.clone(),
             None => Some(Arc::clone(rule)),
         });

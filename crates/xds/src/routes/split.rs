@@ -5,7 +5,7 @@ use envoy_types::pb::envoy::r#type::v3::FractionalPercent;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use portcullis_model::WeightedBackend;
 
-use super::shape::Route;
+use super::proto::Route;
 
 const MILLION: u64 = 1_000_000;
 

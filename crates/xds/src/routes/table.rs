@@ -9,15 +9,16 @@ use prost::bytes::Bytes;
 use super::hosts::{Hostnames, spellings};
 use super::index::Index;
 use super::layout::{HostGroup, Layout};
-use super::shape::{RouteTable, VirtualHost};
+use super::proto::{RouteTable, VirtualHost};
 use super::{
-    KnownHosts, Site, Upstreams, WidenedRules, domain, misdirected, patterns, rule, tree, virtual_host,
+    RuleContext, Upstreams, VirtualHostCache, WidenedRules, domain, misdirected, patterns, rule, tree,
+    virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
 use crate::values::boolean;
 
 /// Headers that Envoy adds for other Envoys, which are removed.
-const ENVOYS_OWN: [&str; 2] = ["x-envoy-internal", "x-envoy-external-address"];
+const INTERNAL_HEADERS: [&str; 2] = ["x-envoy-internal", "x-envoy-external-address"];
 
 /// How requests arrive.
 #[derive(Clone, Copy, Debug)]
@@ -39,7 +40,12 @@ pub(super) struct Table<'t> {
 
 impl Table<'_> {
     /// Builds the table, reusing cached virtual hosts.
-    pub(super) fn build(&self, name: &str, upstreams: &Upstreams<'_>, known: &mut KnownHosts) -> RouteTable {
+    pub(super) fn build(
+        &self,
+        name: &str,
+        upstreams: &Upstreams<'_>,
+        known: &mut VirtualHostCache,
+    ) -> RouteTable {
         known.keep(self.listeners);
         let own: Hostnames<'_> = self.listeners.iter().map(|listener| &listener.hostname).collect();
         let all: Hostnames<'_> = own.iter().copied().chain(self.port).collect();
@@ -49,7 +55,8 @@ impl Table<'_> {
             hosts.into_iter().map(move |host| checked.host(index, host))
         });
         let elsewhere = self.port.iter().filter(|hostname| !own.contains(hostname));
-        let removed = ENVOYS_OWN.into_iter().chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
+        let removed =
+            INTERNAL_HEADERS.into_iter().chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
         RouteTable {
             name: name.to_owned(),
             virtual_hosts: hosts.chain(of_other_tables(elsewhere)).collect(),
@@ -66,16 +73,16 @@ impl Table<'_> {
         listener: &Listener,
         others: &Hostnames<'_>,
         upstreams: &Upstreams<'_>,
-        known: &mut KnownHosts,
+        known: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
         let index = Index::of(listener);
-        let mut renewal = known.renew(listener);
+        let mut update = known.renew(listener);
         let host = |group: &HostGroup<'_>| {
             let pattern = *group.hostnames.first()?;
-            Some(renewal.host(pattern, group, upstreams, |upstreams| {
+            Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
-                let site = Site { pattern, port_offset, tls, listener, upstreams };
-                encoded(&virtual_host::of(group, &site, self.widened))
+                let context = RuleContext { pattern, port_offset, tls, listener, upstreams };
+                encoded(&virtual_host::of(group, &context, self.widened))
             }))
         };
         layout(listener, &index, others).groups.iter().filter_map(host).collect()
@@ -101,7 +108,7 @@ pub(crate) fn rules_over_limit(listener: &Listener, others: &Hostnames<'_>) -> V
 /// The virtual host that responds 421 for the hostnames of listeners in other tables.
 fn of_other_tables<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
     let domains: Vec<String> = hostnames.filter_map(domain).flat_map(spellings).collect();
-    let routes = vec![rule::catching(421)];
+    let routes = vec![rule::catch_all(421)];
     let host = VirtualHost { name: "misdirected".to_owned(), domains, routes, ..VirtualHost::default() };
     (!host.domains.is_empty()).then(|| encoded(&host))
 }

@@ -16,10 +16,10 @@ use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use portcullis_model::{HostPattern, Match, PathMatch, ValueMatch};
 use portcullis_routing::Ordered;
 
-use super::shape::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, Route, RouteList, Then};
-use super::{Site, matching, rule};
+use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, Route, RouteList, Then};
+use super::{RuleContext, matching, rule};
 use crate::values::any;
-use predicate::{Predicate, Wanted};
+use predicate::{Conditions, Predicate};
 use run::Run;
 
 pub(super) use hostnames::{authorities, reversed};
@@ -46,7 +46,7 @@ pub(super) fn can_hold(matched: &Match) -> bool {
         PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
     };
     !(may_need_list || matched.query.iter().any(|query| asserts(&query.value)))
-        || Wanted::of(&matching::route_match(matched)).is_some()
+        || Conditions::of(&matching::route_match(matched)).is_some()
 }
 
 /// The tree of a virtual host whose matches it [`can_hold`]. It tries `first`, CORS preflights, GRPCRoutes,
@@ -57,17 +57,19 @@ pub(super) fn of(
     hosts: &[HostMatches<'_>],
     last: Option<Route>,
     is_shared: bool,
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Option<Matcher> {
     let routes = |host: &HostMatches<'_>, matches: &[Ordered<'_>]| {
-        let site = Site { pattern: if is_shared { host.hostname } else { site.pattern }, ..*site };
-        by_path(&matches.iter().flat_map(|ordered| rule::routes(ordered, &site)).collect::<Vec<_>>())
+        let context =
+            RuleContext { pattern: if is_shared { host.hostname } else { context.pattern }, ..*context };
+        by_path(&matches.iter().flat_map(|ordered| rule::routes(ordered, &context)).collect::<Vec<_>>())
     };
     let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
-    let grpc = first_of(grpc).map(|then| Step { when: predicate::of_header(&matching::is_call()), then });
+    let grpc =
+        first_of(grpc).map(|then| Step { when: predicate::of_header(&matching::is_grpc_call()), then });
     let http = hostnames::steps(hosts, |host| routes(host, &host.http));
     let alone = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
-    let steps = alone(first).into_iter().chain(preflight::step(hosts, site)).chain(grpc).chain(http);
+    let steps = alone(first).into_iter().chain(preflight::step(hosts, context)).chain(grpc).chain(http);
     Some(match first_of(steps.chain(alone(last)))?.on_match {
         Some(Then::Matcher(matcher)) => *matcher,
         action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
@@ -119,7 +121,7 @@ fn by_path(routes: &[Route]) -> Option<OnMatch> {
 
 /// One route, or several that split requests by weight.
 struct Entry {
-    wanted: Wanted,
+    wanted: Conditions,
     action: TypedExtensionConfig,
 }
 
@@ -135,9 +137,9 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     let shares =
         |route: &Route| route.r#match.as_ref().is_some_and(|wanted| wanted.runtime_fraction.is_some());
     routes.chunk_by(move |one, _| shares(one)).map(|group| {
-        match group.first().and_then(|route| Wanted::of(route.r#match.as_ref()?)) {
+        match group.first().and_then(|route| Conditions::of(route.r#match.as_ref()?)) {
             Some(wanted) => Entry { wanted, action: action(group) },
-            None => Entry { wanted: Wanted::everything(), action: action(&[rule::catching(500)]) },
+            None => Entry { wanted: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
         }
     })
 }
@@ -145,9 +147,9 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
 /// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold remains.
 fn action(group: &[Route]) -> TypedExtensionConfig {
     let bare = |route: &Route| {
-        let lot = route.r#match.as_ref().and_then(|wanted| wanted.runtime_fraction.clone());
+        let fraction = route.r#match.as_ref().and_then(|wanted| wanted.runtime_fraction.clone());
         Route {
-            r#match: Some(RouteMatch { runtime_fraction: lot, ..matching::everything() }),
+            r#match: Some(RouteMatch { runtime_fraction: fraction, ..matching::everything() }),
             ..route.clone()
         }
     };

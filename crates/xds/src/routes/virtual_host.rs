@@ -11,18 +11,18 @@ use portcullis_routing::{Ordered, in_order};
 use super::hosts::spellings;
 use super::layout::HostGroup;
 use super::matching::header;
-use super::shape::{Matcher, Route, VirtualHost};
+use super::proto::{Matcher, Route, VirtualHost};
 use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
-use super::{Site, WidenedRules, announced, domain, misdirected, rule};
+use super::{RuleContext, WidenedRules, domain, misdirected, preflights, rule};
 use crate::filters::chain;
 use crate::limits::LIST_ROUTES;
 use crate::names;
 use crate::values::{matcher, regex};
 
-/// The virtual host of a group. `site` is that of its first hostname.
-pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules) -> VirtualHost {
-    let listener = site.listener;
+/// The virtual host of a group. `context` is that of its first hostname.
+pub(super) fn of(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
+    let listener = context.listener;
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let replaced = WidenedMatches::of(rules, |rule, matched| {
@@ -32,14 +32,14 @@ pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules)
         .map(|host| HostMatches {
             hostname: host.hostname,
             covers_all: group.hostnames.iter().all(|one| host.hostname.meet(one) == Some(one)),
-            grpc: ordered(&host.grpc, site, &replaced),
-            http: ordered(&host.http, site, &replaced),
+            grpc: ordered(&host.grpc, context, &replaced),
+            http: ordered(&host.http, context, &replaced),
         })
         .collect();
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
     let all: Vec<Ordered<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
-    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ordered| &**ordered.rule), site);
-    let (routes, matcher) = routing(group, &hosts, &all, site);
+    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ordered| &**ordered.rule), context);
+    let (routes, matcher) = routing(group, &hosts, &all, context);
     let prefix = names::host_prefix(&listener.id);
     let domains = || group.hostnames.iter().filter_map(|hostname| domain(hostname));
     let shared = if group.hostnames.len() > 1 { "+" } else { "" };
@@ -52,10 +52,10 @@ pub(super) fn of(group: &HostGroup<'_>, site: &Site<'_>, widened: &WidenedRules)
 
 fn ordered<'r>(
     routes: &[&'r Arc<ModelRoute>],
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
     replaced: &'r WidenedMatches<'r>,
 ) -> Vec<Ordered<'r>> {
-    let ordered = in_order(site.listener.route_order, routes.iter().copied());
+    let ordered = in_order(context.listener.route_order, routes.iter().copied());
     ordered.into_iter().map(|ordered| replaced.apply(ordered)).collect()
 }
 
@@ -64,29 +64,29 @@ fn routing(
     group: &HostGroup<'_>,
     hosts: &[HostMatches<'_>],
     all: &[Ordered<'_>],
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> (Vec<Route>, Option<Matcher>) {
-    let listener = site.listener;
-    let first = site.tls.then(|| rule::exempt(misdirected::of_other_listeners(listener), site));
+    let listener = context.listener;
+    let first = context.tls.then(|| rule::exempt(misdirected::of_other_listeners(listener), context));
     if let ListenerFilters::Fail(failure) = &listener.filters {
-        return (first.into_iter().chain([rule::catching(failure.status)]).collect(), None);
+        return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
     // Filters run only for requests that have a route, so listener filters need a catch-all route.
-    let last = (!listener.filters.is_empty()).then(|| rule::not_found(site));
+    let last = (!listener.filters.is_empty()).then(|| rule::not_found(context));
     if group.is_list || (group.hostnames.len() == 1 && all.len() <= LIST_ROUTES) {
-        let routes = list(all, site);
+        let routes = list(all, context);
         if group.is_list || routes.len() <= LIST_ROUTES {
             return (first.into_iter().chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::of(first, hosts, last, group.hostnames.len() > 1, site))
+    (Vec::new(), tree::of(first, hosts, last, group.hostnames.len() > 1, context))
 }
 
 /// The routes for these matches, in their order.
-fn list(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
+fn list(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     let cors = ordered.iter().any(|ordered| ordered.rule.cors().is_some());
-    let announced = if cors { announced::routes(ordered, site) } else { Vec::new() };
-    announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, site))).collect()
+    let announced = if cors { preflights::routes(ordered, context) } else { Vec::new() };
+    announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, context))).collect()
 }
 
 /// A virtual cluster for each hostname, for statistics. Envoy uses the first that matches, so the most specific

@@ -2,7 +2,7 @@
 
 mod growth;
 mod hosts;
-mod tuned;
+mod telemetry;
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -134,7 +134,7 @@ fn certificate(number: u16) -> Arc<Certificate> {
 fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
     UpstreamTls {
         origin: origin("BackendTLSPolicy", 1),
-        server_name: UpstreamName::Given(Hostname::new("a.test").expect("it is one")),
+        server_name: UpstreamName::Given(Hostname::new("a.test").expect("a valid value")),
         names: Vec::new(),
         trust: Trust::System,
         options: TlsOptions::default(),
@@ -150,8 +150,8 @@ fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
 fn the_client_certificate_follows_a_backends_tls_settings() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
-    let shown = Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
-    model.ports.insert(address(1), Port { listeners: vec![Arc::new(shown)].into() }.into());
+    let presented = Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
+    model.ports.insert(address(1), Port { listeners: vec![Arc::new(presented)].into() }.into());
     let own = certificate(2);
     for tls in [None, Some(tls(None)), Some(tls(Some(&own))), Some(tls(None)), None] {
         let spoken = Cluster::new(cluster(1), tls.map(Arc::new));

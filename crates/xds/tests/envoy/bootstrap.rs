@@ -83,26 +83,26 @@ fn copy_reads_its_value_at_from() {
 
 #[test]
 fn the_connection_to_the_controller_cannot_be_changed() {
-    let refused = |change: BootstrapChange| changed(&change).unwrap_err();
+    let rejected = |change: BootstrapChange| changed(&change).unwrap_err();
     let merge = BootstrapChange::Merge;
-    assert_eq!(refused(merge(json!({"node": {"id": "x"}}))), "node is not to be changed");
-    assert_eq!(refused(merge(json!({"admin": {"profile_path": "/x"}}))), "admin is not to be changed");
-    let remove = |path| refused(patch("remove", path, None, Value::Null));
-    assert_eq!(remove("/dynamic_resources/ads_config"), "dynamic_resources is not to be changed");
-    let discovery = "the load_assignment of cluster portcullis_discovery is not to be changed";
+    assert_eq!(rejected(merge(json!({"node": {"id": "x"}}))), "node must not be changed");
+    assert_eq!(rejected(merge(json!({"admin": {"profile_path": "/x"}}))), "admin must not be changed");
+    let remove = |path| rejected(patch("remove", path, None, Value::Null));
+    assert_eq!(remove("/dynamic_resources/ads_config"), "dynamic_resources must not be changed");
+    let discovery = "the load_assignment of cluster portcullis_discovery must not be changed";
     assert_eq!(remove("/static_resources/clusters"), discovery);
-    assert_eq!(refused(BootstrapChange::Replace(json!({}))), "node is not to be changed");
+    assert_eq!(rejected(BootstrapChange::Replace(json!({}))), "node must not be changed");
     let waits = patch("replace", "/dynamic_resources/cds_config/initial_fetch_timeout", None, json!("5s"));
     assert!(changed(&waits).is_ok());
 }
 
 #[test]
 fn invalid_results_and_failed_patches_are_errors() {
-    let refused = |change: BootstrapChange| changed(&change).unwrap_err();
-    let unknown = refused(BootstrapChange::Merge(json!({"no_such_field": 1})));
+    let rejected = |change: BootstrapChange| changed(&change).unwrap_err();
+    let unknown = rejected(BootstrapChange::Merge(json!({"no_such_field": 1})));
     assert!(unknown.contains("no_such_field"), "{unknown}");
-    let absent = refused(patch("remove", "/nothing", None, Value::Null));
+    let absent = rejected(patch("remove", "/nothing", None, Value::Null));
     assert!(absent.starts_with("operation 0: "), "{absent}");
-    let nothing = refused(patch("remove", "", Some("$.nothing"), Value::Null));
-    assert_eq!(nothing, "operation 0: $.nothing finds nothing");
+    let nothing = rejected(patch("remove", "", Some("$.nothing"), Value::Null));
+    assert_eq!(nothing, "operation 0: $.nothing matches nothing");
 }

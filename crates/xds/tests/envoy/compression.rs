@@ -15,8 +15,8 @@ use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, TestCa, backend, ports};
 
 use crate::clients::{self, HOST};
+use crate::fixture::Fixture;
 use crate::models::{add_cluster, bind, key, route};
-use crate::rig::Rig;
 
 fn text() -> Vec<u8> {
     "All work and no play. ".repeat(5_000).into_bytes()
@@ -85,7 +85,7 @@ fn decoded(response: &Response<Vec<u8>>) -> Vec<u8> {
 
 #[tokio::test]
 async fn every_coding_works_over_http1_http2_and_http3() {
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let (ca, port) = (TestCa::default(), ports::free());
     let certificates = vec![ca.issue(&[HOST]).to_model(origin("Secret", "web"))];
     let tls = Arc::new(TlsServer { certificates, options: TlsOptions::default(), clients: None });
@@ -93,7 +93,7 @@ async fn every_coding_works_over_http1_http2_and_http3() {
     let listener = listener(port, routes).protocol(ListenerProtocol::Http3(Some(tls))).build();
     let mut model = model(&listener);
     bind(&mut model, &listener, Transport::Udp);
-    rig.apply(&model).await;
+    fixture.apply(&model).await;
     for coding in ["gzip", "br", "zstd"] {
         let accept = &[("accept-encoding", coding)];
         for response in [
@@ -117,14 +117,14 @@ async fn every_coding_works_over_http1_http2_and_http3() {
 /// All these rules share one virtual host.
 #[tokio::test]
 async fn each_rule_negotiates_among_its_own_codings() {
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let port = ports::free();
     let routes = vec![
         route("/all", vec![compress(&[Brotli, Gzip, Zstd])], &app()),
         route("/gzip", vec![compress(&[Gzip])], &app()),
         route("/plain", Vec::new(), &app()),
     ];
-    rig.apply(&model(&listener(port, routes).build())).await;
+    fixture.apply(&model(&listener(port, routes).build())).await;
     for (path, accepted, expected) in [
         ("/all", "gzip, br, zstd", Some("br")),
         ("/all", "br;q=0.5, zstd", Some("zstd")),
@@ -155,7 +155,7 @@ async fn filter_order_moves_compression_before_external_auth() {
         place: FilterPlace::Before("envoy.filters.http.ext_authz".into()),
     };
     for (moves, expected) in [(Vec::new(), None), (vec![first], Some("gzip"))] {
-        let Some(mut rig) = Rig::start().await else { return };
+        let Some(mut fixture) = Fixture::start().await else { return };
         let (port, service) = (ports::free(), key("auth", UpstreamProtocol::Http1));
         let auth = Filter::Auth(ExternalAuth {
             origin: service.endpoints.origin.clone(),
@@ -169,7 +169,7 @@ async fn filter_order_moves_compression_before_external_auth() {
         Arc::make_mut(&mut Arc::make_mut(&mut listener).tuning).filter_order = moves;
         let mut model = model(&listener);
         add_cluster(&mut model, Cluster::new(service, None), &[server(403)]);
-        rig.apply(&model).await;
+        fixture.apply(&model).await;
         let response = clients::http1(clients::tcp(port).await, "/", &[("accept-encoding", "gzip")]).await;
         assert_eq!((response.status().as_u16(), header(&response, "content-encoding")), (403, expected));
     }

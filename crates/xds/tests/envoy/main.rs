@@ -4,9 +4,9 @@
 mod bootstrap;
 mod clients;
 mod compression;
+mod fixture;
 mod models;
-mod refusals;
+mod nacks;
 mod resources;
-mod rig;
 mod serving;
 mod traffic_policy;

@@ -34,12 +34,12 @@ use prost::{Message, Name};
 
 /// A snapshot builder.
 #[derive(Clone, Default)]
-pub(crate) struct Draft {
+pub(crate) struct SnapshotBuilder {
     resources: BTreeMap<ResourceType, BTreeMap<Arc<str>, Arc<Resource>>>,
 }
 
-impl Draft {
-    pub(crate) fn snapshot(&self) -> Snapshot {
+impl SnapshotBuilder {
+    pub(crate) fn build(&self) -> Snapshot {
         let mut snapshot = Snapshot::default();
         for (kind, resources) in &self.resources {
             snapshot.put(*kind, Arc::new(resources.clone()));
@@ -47,25 +47,30 @@ impl Draft {
         snapshot
     }
 
-    pub(crate) fn put<M: Message + Name>(mut self, kind: ResourceType, name: &str, message: &M) -> Draft {
+    pub(crate) fn put<M: Message + Name>(
+        mut self,
+        kind: ResourceType,
+        name: &str,
+        message: &M,
+    ) -> SnapshotBuilder {
         let resource = Arc::new(Resource::new(name.into(), message, Vec::new()));
         self.resources.entry(kind).or_default().insert(name.into(), resource);
         self
     }
 
-    pub(crate) fn listener(self, name: &str, port: u16, routes: &str) -> Draft {
+    pub(crate) fn listener(self, name: &str, port: u16, routes: &str) -> SnapshotBuilder {
         self.put(ResourceType::Listener, name, &listener(name, port, routes))
     }
 
-    pub(crate) fn routes(self, name: &str, cluster: &str) -> Draft {
+    pub(crate) fn routes(self, name: &str, cluster: &str) -> SnapshotBuilder {
         self.put(ResourceType::Routes, name, &routes(name, cluster))
     }
 
-    pub(crate) fn cluster(self, name: &str) -> Draft {
+    pub(crate) fn cluster(self, name: &str) -> SnapshotBuilder {
         self.put(ResourceType::Cluster, name, &cluster(name, name))
     }
 
-    pub(crate) fn endpoints(self, name: &str, ports: &[u16]) -> Draft {
+    pub(crate) fn endpoints(self, name: &str, ports: &[u16]) -> SnapshotBuilder {
         self.put(ResourceType::Endpoints, name, &endpoints(name, ports))
     }
 }

@@ -15,8 +15,8 @@ use portcullis_testkit::{Backend, ListenerBuilder, ports};
 use tokio::net::{TcpListener, TcpSocket, UdpSocket};
 
 use crate::clients;
+use crate::fixture::Fixture;
 use crate::models::{add_cluster, backend, bind, key, route};
-use crate::rig::Rig;
 
 /// A listener for this cluster's protocol that forwards everything to it.
 fn model(port: u16, cluster: Cluster, endpoints: &[SocketAddr]) -> Model {
@@ -64,11 +64,11 @@ fn loopback(host: u8, port: u16) -> SocketAddr {
 
 #[tokio::test]
 async fn requests_with_the_same_header_reach_the_same_endpoint() {
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let (port, backends) = (ports::free(), backends());
     let cluster =
         hashed(key("app", UpstreamProtocol::Http1), HashKey::Header(HeaderName::new("x-user").unwrap()));
-    rig.apply(&model(port, cluster, &backends.each_ref().map(|backend| backend.address))).await;
+    fixture.apply(&model(port, cluster, &backends.each_ref().map(|backend| backend.address))).await;
     assert_sticky(async |user| {
         clients::http1(clients::tcp(port).await, "/", &[("x-user", &user.to_string())]).await.into_body()
     })
@@ -78,10 +78,10 @@ async fn requests_with_the_same_header_reach_the_same_endpoint() {
 #[tokio::test]
 async fn requests_and_connections_from_one_address_reach_the_same_endpoint() {
     for protocol in [UpstreamProtocol::Http1, UpstreamProtocol::Tcp] {
-        let Some(mut rig) = Rig::start().await else { return };
+        let Some(mut fixture) = Fixture::start().await else { return };
         let (port, backends) = (ports::free(), backends());
         let endpoints = backends.each_ref().map(|backend| backend.address);
-        rig.apply(&model(port, hashed(key("app", protocol), HashKey::SourceAddress), &endpoints)).await;
+        fixture.apply(&model(port, hashed(key("app", protocol), HashKey::SourceAddress), &endpoints)).await;
         assert_sticky(async |host| {
             let socket = TcpSocket::new_v4().unwrap();
             socket.bind(loopback(host, 0)).unwrap();
@@ -93,7 +93,7 @@ async fn requests_and_connections_from_one_address_reach_the_same_endpoint() {
 
 #[tokio::test]
 async fn datagrams_from_one_address_reach_the_same_endpoint() {
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let (port, mut endpoints) = (ports::free(), Vec::new());
     for name in ["one", "two", "three"] {
         let socket = UdpSocket::bind(loopback(1, 0)).await.unwrap();
@@ -104,7 +104,8 @@ async fn datagrams_from_one_address_reach_the_same_endpoint() {
             }
         });
     }
-    rig.apply(&model(port, hashed(key("app", UpstreamProtocol::Udp), HashKey::SourceAddress), &endpoints))
+    fixture
+        .apply(&model(port, hashed(key("app", UpstreamProtocol::Udp), HashKey::SourceAddress), &endpoints))
         .await;
     assert_sticky(async |host| {
         let (socket, mut name) = (UdpSocket::bind(loopback(host, 0)).await.unwrap(), Vec::with_capacity(8));
@@ -118,7 +119,7 @@ async fn datagrams_from_one_address_reach_the_same_endpoint() {
 /// The backend never completes the TLS handshake. With the default of 5 s, the two attempts would take 10 s.
 #[tokio::test]
 async fn the_connect_timeout_ends_an_attempt() {
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let (port, silent) = (ports::free(), TcpListener::bind(loopback(1, 0)).await.unwrap());
     let tls = UpstreamTls {
         origin: origin("BackendTLSPolicy", "app"),
@@ -133,7 +134,7 @@ async fn the_connect_timeout_ends_an_attempt() {
     let timeout = Duration::from_millis(100);
     let policy = TrafficPolicy { connect_timeout: Some(timeout), ..TrafficPolicy::default() };
     let cluster = Cluster { key: key("app", UpstreamProtocol::Http1), tls: Some(Arc::new(tls)), policy };
-    rig.apply(&model(port, cluster, &[silent.local_addr().unwrap()])).await;
+    fixture.apply(&model(port, cluster, &[silent.local_addr().unwrap()])).await;
     let started = Instant::now();
     let response = clients::http1(clients::tcp(port).await, "/", &[]).await;
     assert!((timeout..Duration::from_secs(5)).contains(&started.elapsed()), "{:?}", started.elapsed());

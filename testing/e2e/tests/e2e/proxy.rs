@@ -95,7 +95,7 @@ fn a_corrupt_cache_is_logged_and_ignored() {
     fs::write(home.cache(), kept).unwrap();
 
     let mut proxy = home.start(address);
-    let line = "the saved configuration is unusable: it is damaged; waiting for a controller";
+    let line = "the saved configuration is unusable: the file is corrupt; waiting for a controller";
     wait_for("it says so", || home.log().contains(line).then_some(()));
     wait_for("it lives", || readiness(&proxy).filter(|status| *status == 503));
     let mut controller = Controller::start_at(address, &authority);
@@ -115,7 +115,7 @@ fn proxy_and_controller_verify_each_others_identity() {
     let stranger = ProxyFiles::of(&authority, FLEET);
     stranger.certify(&authority.for_fleet("default/other", None, SystemTime::now()).unwrap());
     let proxy = stranger.start(controller.address);
-    let line = "the controller refuses this proxy: this certificate does not speak for node";
+    let line = "the controller rejected this proxy: this certificate is not valid for node";
     wait_for("it is told", || stranger.log().contains(line).then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
     // The correct certificate is picked up without a restart.
@@ -128,9 +128,9 @@ fn proxy_and_controller_verify_each_others_identity() {
     unknown.trust(&authority);
     let proxy = unknown.start(controller.address);
     let first_try =
-        |log: String| Some(log.split_once("no controller is reached: ")?.1.split_once(';')?.0.to_owned());
+        |log: String| Some(log.split_once("cannot reach a controller: ")?.1.split_once(';')?.0.to_owned());
     let why = wait_for("nobody vouches for it", || first_try(unknown.log()));
-    assert!(why.starts_with("the TLS handshake fails: received fatal alert"), "{why}");
+    assert!(why.starts_with("TLS handshake failed: received fatal alert"), "{why}");
     assert_eq!(readiness(&proxy), Some(503));
     drop(proxy);
 
@@ -140,7 +140,7 @@ fn proxy_and_controller_verify_each_others_identity() {
     impostor.publish(FLEET, &site(port, &backend));
     let home = ProxyFiles::of(&authority, FLEET);
     let proxy = home.start(impostor.address);
-    wait_for("it is refused", || home.log().contains("the TLS handshake fails").then_some(()));
+    wait_for("it is refused", || home.log().contains("TLS handshake failed").then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
 }
 

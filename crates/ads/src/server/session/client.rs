@@ -8,14 +8,14 @@ use envoy_types::pb::envoy::service::discovery::v3::{
 };
 use envoy_types::pb::google::rpc::Status;
 
-use super::{Notice, Refused, Session};
+use super::{RejectedState, Session, SessionEvent};
 use crate::received;
 use crate::resource::{Engine, ResourceType};
-use crate::server::edition::Edition;
+use crate::server::version::VersionedSnapshot;
 
 /// How the mock proxy replies to a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum ReplyMode {
     /// It ACKs valid responses and NACKs poisoned resources by name. Envoy then rejects the whole response; a
     /// native proxy accepts the rest.
     Named,
@@ -29,11 +29,11 @@ pub(super) struct Client {
     engine: Engine,
     pub(super) session: Session,
     pub(super) now: Instant,
-    pub(super) newest: Edition,
+    pub(super) newest: VersionedSnapshot,
     /// The versions that it has, by type and name.
     pub(super) has: BTreeMap<(ResourceType, String), String>,
     pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
-    pub(super) notices: Vec<Notice>,
+    pub(super) notices: Vec<SessionEvent>,
     inbox: VecDeque<DeltaDiscoveryResponse>,
     poisoned: BTreeSet<String>,
 }
@@ -48,9 +48,9 @@ impl Client {
     pub(super) fn of(engine: Engine, poisoned: BTreeSet<String>) -> Client {
         let mut client = Client {
             engine,
-            session: Session::new(engine, Refused::default()),
+            session: Session::new(engine, RejectedState::default()),
             now: Instant::now(),
-            newest: Edition::default(),
+            newest: VersionedSnapshot::default(),
             has: BTreeMap::new(),
             names: BTreeMap::new(),
             notices: Vec::new(),
@@ -63,7 +63,7 @@ impl Client {
 
     /// Opens a new stream, and reports its versions and subscriptions.
     pub(super) fn reconnect(&mut self) {
-        self.session = Session::new(self.engine, self.session.refused());
+        self.session = Session::new(self.engine, self.session.rejected());
         self.inbox.clear();
         self.session.publish(self.newest.clone());
         for kind in kinds(self.engine) {
@@ -79,9 +79,9 @@ impl Client {
         }
     }
 
-    pub(super) fn publish(&mut self, edition: Edition) {
-        self.newest = edition.clone();
-        self.session.publish(edition);
+    pub(super) fn publish(&mut self, versioned: VersionedSnapshot) {
+        self.newest = versioned.clone();
+        self.session.publish(versioned);
     }
 
     pub(super) fn subscribe(&mut self, kind: ResourceType, name: &str) {
@@ -113,25 +113,25 @@ impl Client {
     }
 
     /// Applies the oldest response in its inbox and replies. False if the inbox is empty.
-    pub(super) fn process(&mut self, manner: Manner) -> bool {
+    pub(super) fn process(&mut self, mode: ReplyMode) -> bool {
         let Some(response) = self.inbox.pop_front() else { return false };
         let kind = ResourceType::of_url(&response.type_url).unwrap();
         let bad = |resource: &&Sent| self.poisoned.contains(&resource.version);
-        let refused: Vec<_> = response.resources.iter().filter(bad).map(|r| r.name.clone()).collect();
-        let answer = match (refused.is_empty(), manner) {
-            (true, Manner::Silent) => None,
+        let rejected: Vec<_> = response.resources.iter().filter(bad).map(|r| r.name.clone()).collect();
+        let handle_reply = match (rejected.is_empty(), mode) {
+            (true, ReplyMode::Silent) => None,
             (true, _) => Some(None),
-            (false, Manner::Nameless | Manner::Silent) => Some(Some("no".to_owned())),
-            (false, Manner::Named) => Some(Some(words(kind, &refused))),
+            (false, ReplyMode::Nameless | ReplyMode::Silent) => Some(Some("no".to_owned())),
+            (false, ReplyMode::Named) => Some(Some(error_text(kind, &rejected))),
         };
-        if refused.is_empty() {
+        if rejected.is_empty() {
             self.take(kind, &response);
-        } else if self.engine == Engine::Native && manner == Manner::Named {
+        } else if self.engine == Engine::Native && mode == ReplyMode::Named {
             let mut rest = response.clone();
             rest.resources.retain(|resource| !bad(&resource));
             self.take(kind, &rest);
         }
-        if let Some(error) = answer {
+        if let Some(error) = handle_reply {
             self.request(kind, |request| {
                 request.response_nonce = response.nonce;
                 request.error_detail = error.map(|message| Status { message, ..Status::default() });
@@ -153,9 +153,9 @@ impl Client {
     }
 
     /// Runs until the session is idle, advancing the clock as needed.
-    pub(super) fn finish(&mut self, manner: Manner) {
+    pub(super) fn finish(&mut self, mode: ReplyMode) {
         loop {
-            while self.receive().is_some() || self.process(manner) {}
+            while self.receive().is_some() || self.process(mode) {}
             match self.session.wake() {
                 Some(at) => self.now = at.max(self.now) + Duration::from_millis(1),
                 None => return,
@@ -182,15 +182,15 @@ pub(super) fn is_wildcard(kind: ResourceType) -> bool {
     kind.engine() == Engine::Native || matches!(kind, ResourceType::Cluster | ResourceType::Listener)
 }
 
-fn words(kind: ResourceType, names: &[String]) -> String {
+fn error_text(kind: ResourceType, names: &[String]) -> String {
     let said: Vec<_> = names.iter().map(|name| format!("{name}: it is bad")).collect();
     match kind {
         ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", said.join(", ")),
         ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", said.join("\n")),
         native if native.engine() == Engine::Native => {
-            let refused =
+            let rejected =
                 |name: &String| received::Refused { name: name.clone(), why: "it is bad".to_owned() };
-            received::refusal(&names.iter().map(refused).collect::<Vec<_>>())
+            received::refusal(&names.iter().map(rejected).collect::<Vec<_>>())
         }
         _ => "it is bad".to_owned(),
     }

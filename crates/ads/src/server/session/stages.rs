@@ -5,10 +5,10 @@ use crate::resource::ResourceType::{
     NativeRule, NativeSecret, Routes, Secret,
 };
 use crate::resource::{Engine, ResourceType};
-use crate::server::subscription::Part::{self, Additions, Both, Removals};
+use crate::server::subscription::ChangeKind::{self, Additions, Both, Removals};
 
 /// Changes that are sent together, and the types whose ACK the next stage waits for.
-pub(super) type Stage = (&'static [(ResourceType, Part)], &'static [ResourceType]);
+pub(super) type Stage = (&'static [(ResourceType, ChangeKind)], &'static [ResourceType]);
 
 const ENVOY: &[Stage] = &[
     (&[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)], &[Cluster]),

@@ -4,21 +4,21 @@ use crate::resource::{Engine, ResourceType};
 use crate::server::subscription::Subscription;
 
 /// One subscription for each type of the proxy's engine.
-pub(super) struct Types {
+pub(super) struct Subscriptions {
     engine: Engine,
     all: Vec<(ResourceType, Subscription)>,
     /// Stands in for the types of the other engine. Never subscribed to.
     none: Subscription,
 }
 
-impl Types {
-    pub(super) fn new(engine: Engine) -> Types {
+impl Subscriptions {
+    pub(super) fn new(engine: Engine) -> Subscriptions {
         let kinds: &[ResourceType] = match engine {
             Engine::Envoy => &ResourceType::ENVOY,
             Engine::Native => &ResourceType::NATIVE,
         };
         let all = kinds.iter().map(|kind| (*kind, Subscription::default())).collect();
-        Types { engine, all, none: Subscription::default() }
+        Subscriptions { engine, all, none: Subscription::default() }
     }
 
     pub(super) fn engine(&self) -> Engine {

@@ -3,7 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use super::{Batch, Found, Nonce, Part, Subscription, Told};
+use super::{Batch, ChangeKind, Lookup, Nonce, SentVersion, Subscription};
 use crate::limits;
 use crate::recovery::Fallback;
 use crate::resource::Resource;
@@ -13,7 +13,7 @@ use crate::resource::Resource;
 const UNKNOWN: &str = "";
 
 /// What to send for a name.
-enum Due {
+enum PendingUpdate {
     Nothing,
     Later,
     Send(Arc<Resource>),
@@ -24,29 +24,34 @@ enum Due {
 
 impl Subscription {
     /// The content of response `nonce`, if anything is due.
-    pub(crate) fn take(&mut self, part: Part, nonce: Nonce, find: impl Fn(&str) -> Found) -> Option<Batch> {
-        if !self.started || (self.pending.is_empty() && self.suspects.are_none() && !self.owed) {
+    pub(crate) fn take(
+        &mut self,
+        part: ChangeKind,
+        nonce: Nonce,
+        find: impl Fn(&str) -> Lookup,
+    ) -> Option<Batch> {
+        if !self.started || (self.pending.is_empty() && self.candidates.is_finished() && !self.response_due) {
             return None;
         }
         let mut batch = Batch::default();
         for name in mem::take(&mut self.pending) {
-            if self.suspects.withhold(&name) || !self.put(&name, part, &find, &mut batch) {
+            if self.candidates.contains(&name) || !self.put(&name, part, &find, &mut batch) {
                 self.pending.insert(name);
             }
         }
-        while batch.is_empty() && part != Part::Removals {
-            let Some(group) = self.suspects.next_group(nonce) else { break };
+        while batch.is_empty() && part != ChangeKind::Removals {
+            let Some(group) = self.candidates.next_group(nonce) else { break };
             for name in group {
                 if !self.put(&name, part, &find, &mut batch) {
                     self.pending.insert(name);
                 }
             }
             if batch.is_empty() {
-                self.suspects.answered(nonce); // nothing is left to send for this group
+                self.candidates.record_reply(nonce); // nothing is left to send for this group
             }
         }
-        let owed = part != Part::Removals && mem::take(&mut self.owed);
-        if batch.is_empty() && !owed {
+        let response_due = part != ChangeKind::Removals && mem::take(&mut self.response_due);
+        if batch.is_empty() && !response_due {
             return None;
         }
         self.remember(nonce, &batch);
@@ -54,31 +59,40 @@ impl Subscription {
     }
 
     /// Adds what is due for a name to the batch. False if it has to wait.
-    fn put(&mut self, name: &Arc<str>, part: Part, find: impl Fn(&str) -> Found, batch: &mut Batch) -> bool {
+    fn put(
+        &mut self,
+        name: &Arc<str>,
+        part: ChangeKind,
+        find: impl Fn(&str) -> Lookup,
+        batch: &mut Batch,
+    ) -> bool {
         let found = find(name);
-        if matches!(found, Found::Absent) {
+        if matches!(found, Lookup::Absent) {
             self.quarantined.remove(name);
             self.tables.remove(name);
         }
         if !self.wildcard && !self.names.contains(name) {
-            self.told.remove(name);
-            self.asked.remove(name);
+            self.sent_versions.remove(name);
+            self.resend.remove(name);
             return true;
         }
         let found = match found {
-            Found::Is(resource) => Found::Is(self.form(name, resource)),
-            Found::Absent | Found::Later => found,
+            Lookup::Is(resource) => Lookup::Is(self.variant(name, resource)),
+            Lookup::Absent | Lookup::Later => found,
         };
         match self.due(name, found) {
-            Due::Nothing => {}
-            Due::Send(resource) if part != Part::Removals => batch.resources.push(resource),
-            Due::SayAbsent if part != Part::Removals => batch.removed.push(Arc::clone(name)),
-            Due::Remove if part != Part::Additions => batch.removed.push(Arc::clone(name)),
-            Due::Later | Due::Send(_) | Due::SayAbsent | Due::Remove => return false,
+            PendingUpdate::Nothing => {}
+            PendingUpdate::Send(resource) if part != ChangeKind::Removals => batch.resources.push(resource),
+            PendingUpdate::SayAbsent if part != ChangeKind::Removals => batch.removed.push(Arc::clone(name)),
+            PendingUpdate::Remove if part != ChangeKind::Additions => batch.removed.push(Arc::clone(name)),
+            PendingUpdate::Later
+            | PendingUpdate::Send(_)
+            | PendingUpdate::SayAbsent
+            | PendingUpdate::Remove => return false,
         }
         // The proxy may have discarded it, and this response may be rejected or not contain it.
-        if self.asked.remove(name)
-            && let Some(Told { has: Some(has), .. }) = self.told.get_mut(name)
+        if self.resend.remove(name)
+            && let Some(SentVersion { has: Some(has), .. }) = self.sent_versions.get_mut(name)
         {
             *has = UNKNOWN.into();
         }
@@ -86,36 +100,39 @@ impl Subscription {
     }
 
     /// The variant of a route table to send, which may lack some rules.
-    fn form(&mut self, name: &Arc<str>, whole: Arc<Resource>) -> Arc<Resource> {
-        let is_refused = self.quarantined.get(name).is_some_and(|one| one.refused.version == whole.version);
-        let Some(recovery) = whole.table.as_ref().filter(|_| !is_refused) else { return whole };
-        let told = self.told.get(name).filter(|told| told.sent.is_none());
+    fn variant(&mut self, name: &Arc<str>, whole: Arc<Resource>) -> Arc<Resource> {
+        let is_rejected = self.quarantined.get(name).is_some_and(|one| one.rejected.version == whole.version);
+        let Some(recovery) = whole.table.as_ref().filter(|_| !is_rejected) else { return whole };
+        let sent_versions = self.sent_versions.get(name).filter(|sent_versions| sent_versions.sent.is_none());
         let rules = self.tables.entry(Arc::clone(name)).or_insert_with(|| recovery.isolation());
-        let form = rules.variant(&whole, told.and_then(|told| told.has.as_ref()));
-        self.news.extend(rules.take_report().map(|dropped| (Arc::clone(name), dropped)));
-        form
+        let variant =
+            rules.variant(&whole, sent_versions.and_then(|sent_versions| sent_versions.has.as_ref()));
+        self.reports.extend(rules.take_report().map(|dropped| (Arc::clone(name), dropped)));
+        variant
     }
 
-    fn due(&self, name: &str, found: Found) -> Due {
-        let latest = self.told.get(name).and_then(Told::latest);
-        let asked = self.asked.contains(name);
-        let absent = if asked { Due::SayAbsent } else { Due::Nothing };
+    fn due(&self, name: &str, found: Lookup) -> PendingUpdate {
+        let latest = self.sent_versions.get(name).and_then(SentVersion::latest);
+        let resend = self.resend.contains(name);
+        let absent = if resend { PendingUpdate::SayAbsent } else { PendingUpdate::Nothing };
         let resource = match found {
-            Found::Later if latest.is_none() => return Due::Later,
-            Found::Absent if latest.is_none() => return absent,
-            Found::Absent | Found::Later => return Due::Remove,
-            Found::Is(resource) => match self.quarantined.get(name) {
-                Some(one) if one.refused.version == resource.version => match &one.fallback {
-                    Fallback::Removed => return if latest.is_some() { Due::Remove } else { absent },
-                    fallback => fallback.resource().or(one.good.as_ref()).cloned(),
+            Lookup::Later if latest.is_none() => return PendingUpdate::Later,
+            Lookup::Absent if latest.is_none() => return absent,
+            Lookup::Absent | Lookup::Later => return PendingUpdate::Remove,
+            Lookup::Is(resource) => match self.quarantined.get(name) {
+                Some(one) if one.rejected.version == resource.version => match &one.fallback {
+                    Fallback::Removed => {
+                        return if latest.is_some() { PendingUpdate::Remove } else { absent };
+                    }
+                    fallback => fallback.resource().or(one.last_good.as_ref()).cloned(),
                 },
                 _ => Some(resource),
             },
         };
         match resource {
-            Some(resource) if latest == Some(&resource.version) && !asked => Due::Nothing,
-            Some(resource) => Due::Send(resource),
-            None if latest.is_some() => Due::Nothing,
+            Some(resource) if latest == Some(&resource.version) && !resend => PendingUpdate::Nothing,
+            Some(resource) => PendingUpdate::Send(resource),
+            None if latest.is_some() => PendingUpdate::Nothing,
             None => absent,
         }
     }
@@ -125,15 +142,15 @@ impl Subscription {
         let removed = batch.removed.iter().map(|name| (name, None));
         let mut names = Vec::with_capacity(batch.resources.len() + batch.removed.len());
         for (name, what) in sent.chain(removed) {
-            let told = self.told.entry(Arc::clone(name)).or_default();
-            if told.sent.replace((nonce, what)).is_some() {
-                told.has = Some(UNKNOWN.into());
+            let sent_versions = self.sent_versions.entry(Arc::clone(name)).or_default();
+            if sent_versions.sent.replace((nonce, what)).is_some() {
+                sent_versions.has = Some(UNKNOWN.into());
             }
             names.push(Arc::clone(name));
         }
-        self.unanswered.insert(nonce, names);
-        if self.unanswered.len() > limits::UNANSWERED {
-            self.unanswered.pop_first();
+        self.unacked.insert(nonce, names);
+        if self.unacked.len() > limits::MAX_UNACKED {
+            self.unacked.pop_first();
         }
     }
 }

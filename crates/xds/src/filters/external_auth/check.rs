@@ -22,10 +22,10 @@ use crate::values::{boolean, duration, exact, matcher, regex};
 /// How long the service may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The status when the service fails or times out.
-const WITHOUT_ITS_WORD: i32 = 503;
+const STATUS_ON_ERROR: i32 = 503;
 
 /// Headers that no service may change: the host, framing and hop-by-hop headers.
-pub(super) const FIXED: [&str; 9] = [
+pub(super) const IMMUTABLE_HEADERS: [&str; 9] = [
     "connection",
     "content-length",
     "host",
@@ -37,7 +37,7 @@ pub(super) const FIXED: [&str; 9] = [
     "upgrade",
 ];
 /// Headers that describe the service's own response. They reach the backend only if listed explicitly.
-const ABOUT_THE_ANSWER: [&str; 8] = [
+const RESPONSE_METADATA: [&str; 8] = [
     "content-encoding",
     "content-type",
     "date",
@@ -57,7 +57,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         // Rules are matched against the request as modified by a listener's services.
         clear_route_cache: owner == Owner::Listener,
         failure_mode_allow: false,
-        status_on_error: Some(HttpStatus { code: WITHOUT_ITS_WORD }),
+        status_on_error: Some(HttpStatus { code: STATUS_ON_ERROR }),
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {
             max_request_bytes: auth.body_limit,
             allow_partial_message: false,
@@ -67,17 +67,17 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         disallowed_headers: Some(ListStringMatcher { patterns: vec![exact(LISTENER_HEADER)] }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
-        decoder_header_mutation_rules: Some(untouched(&auth.protocol)),
+        decoder_header_mutation_rules: Some(mutation_rules(&auth.protocol)),
         ..ExtAuthz::default()
     }
 }
 
-fn untouched(protocol: &AuthProtocol) -> HeaderMutationRules {
+fn mutation_rules(protocol: &AuthProtocol) -> HeaderMutationRules {
     let names = match protocol {
         AuthProtocol::Http { response_headers, .. } if response_headers.is_empty() => {
-            [&FIXED[..], &ABOUT_THE_ANSWER].concat()
+            [&IMMUTABLE_HEADERS[..], &RESPONSE_METADATA].concat()
         }
-        _ => FIXED.into(),
+        _ => IMMUTABLE_HEADERS.into(),
     };
     HeaderMutationRules {
         allow_envoy: Some(boolean(true)),
@@ -106,11 +106,11 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
             }),
             path_prefix: path_prefix.to_string(),
             authorization_request: Some(AuthorizationRequest {
-                headers_to_add: claims::of_question(auth),
+                headers_to_add: claims::check_request_headers(auth),
                 ..AuthorizationRequest::default()
             }),
             authorization_response: Some(AuthorizationResponse {
-                allowed_upstream_headers: Some(adopted(response_headers)),
+                allowed_upstream_headers: Some(allowed_upstream_headers(response_headers)),
                 ..AuthorizationResponse::default()
             }),
             ..HttpService::default()
@@ -122,7 +122,7 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
 ///
 /// `:status` is always included, though never copied. Envoy matches the route again only if the response offers
 /// some header, and would otherwise keep the route that it chose from the client's values.
-fn adopted(listed: &[HeaderName]) -> ListStringMatcher {
+fn allowed_upstream_headers(listed: &[HeaderName]) -> ListStringMatcher {
     let patterns = match listed {
         [] => vec![matcher(MatchPattern::SafeRegex(regex(".+")))],
         listed => listed.iter().map(HeaderName::as_str).chain([":status"]).map(exact).collect(),

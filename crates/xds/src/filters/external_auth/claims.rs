@@ -12,42 +12,42 @@ use envoy_types::pb::envoy::config::core::v3::HeaderValue;
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
-use super::check::FIXED;
+use super::check::IMMUTABLE_HEADERS;
 use crate::filters::chain::SwitchedConfig;
 use crate::routes::formatted;
 
 /// Removes the client's values from the request.
 pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    let kept = shown(auth).flat_map(|name| {
-        [Action::Remove(aside(name)), Action::Append(formatted(&aside(name), &value_of(name)))]
+    let kept = forwarded(auth).flat_map(|name| {
+        [Action::Remove(saved_name(name)), Action::Append(formatted(&saved_name(name), &value_of(name)))]
     });
-    mutation(kept.chain(claimed(auth).map(|name| Action::Remove(name.to_owned()))))
+    mutation(kept.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
 }
 
 /// The saved values that the service must see, as headers of the check request.
-pub(super) fn of_question(auth: &ExternalAuth) -> Vec<HeaderValue> {
-    shown(auth).filter_map(|name| formatted(name, &value_of(&aside(name))).header).collect()
+pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
+    forwarded(auth).filter_map(|name| formatted(name, &value_of(&saved_name(name))).header).collect()
 }
 
 /// Removes the saved values.
 pub(super) fn after(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    mutation(shown(auth).map(|name| Action::Remove(aside(name))))
+    mutation(forwarded(auth).map(|name| Action::Remove(saved_name(name))))
 }
 
-fn claimed(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     let listed = match &auth.protocol {
         AuthProtocol::Http { response_headers, .. } => &response_headers[..],
         AuthProtocol::Grpc => &[],
     };
-    listed.iter().map(HeaderName::as_str).filter(|name| !FIXED.contains(name))
+    listed.iter().map(HeaderName::as_str).filter(|name| !IMMUTABLE_HEADERS.contains(name))
 }
 
-fn shown(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+fn forwarded(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     let is_allowed = |name: &str| auth.request_headers.iter().any(|allowed| allowed.as_str() == name);
-    claimed(auth).filter(move |name| *name == "authorization" || is_allowed(name))
+    service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(name))
 }
 
-fn aside(name: &str) -> String {
+fn saved_name(name: &str) -> String {
     format!("x-portcullis-claimed-{name}")
 }
 

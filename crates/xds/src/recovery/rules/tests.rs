@@ -23,7 +23,7 @@ pub(in crate::recovery) const BAD: &str = "bad";
 
 /// The kind of a test rule. The number distinguishes valid rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::recovery) enum Like {
+pub(in crate::recovery) enum RuleKind {
     Good(u8),
     /// Its action is rejected.
     BadAction,
@@ -40,17 +40,17 @@ pub(in crate::recovery) enum Like {
     Protected,
 }
 
-impl Like {
+impl RuleKind {
     fn is_bad(self) -> bool {
-        matches!(self, Like::BadAction | Like::BadMatch | Like::HalfBad)
+        matches!(self, RuleKind::BadAction | RuleKind::BadMatch | RuleKind::HalfBad)
     }
 
     /// The expected replacement.
-    pub(in crate::recovery) fn served(self) -> Like {
+    pub(in crate::recovery) fn served(self) -> RuleKind {
         match self {
-            Like::BadAction => Like::Failing,
-            Like::HalfBad => Like::HalfWidened,
-            Like::BadMatch => Like::Widened,
+            RuleKind::BadAction => RuleKind::Failing,
+            RuleKind::HalfBad => RuleKind::HalfWidened,
+            RuleKind::BadMatch => RuleKind::Widened,
             good => good,
         }
     }
@@ -72,12 +72,12 @@ fn cluster(name: &str) -> ClusterKey {
     ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
 }
 
-fn backend(like: Like) -> Option<String> {
-    match like {
-        Like::Good(flavour) => Some(format!("good-{flavour}")),
-        Like::BadAction => Some(BAD.to_owned()),
-        Like::BadMatch | Like::HalfBad | Like::Protected => Some("good".to_owned()),
-        Like::Failing | Like::Widened | Like::HalfWidened | Like::Absent => None,
+fn backend(kind: RuleKind) -> Option<String> {
+    match kind {
+        RuleKind::Good(flavour) => Some(format!("good-{flavour}")),
+        RuleKind::BadAction => Some(BAD.to_owned()),
+        RuleKind::BadMatch | RuleKind::HalfBad | RuleKind::Protected => Some("good".to_owned()),
+        RuleKind::Failing | RuleKind::Widened | RuleKind::HalfWidened | RuleKind::Absent => None,
     }
 }
 
@@ -85,21 +85,21 @@ fn expression(place: usize) -> String {
     format!("{BAD}-{place}-[a-z]+")
 }
 
-fn rule(place: usize, like: Like) -> Option<Arc<Rule>> {
+fn rule(place: usize, kind: RuleKind) -> Option<Arc<Rule>> {
     let path = || PathMatch::Prefix(format!("/{place}").into());
     let plain = || Match { path: path(), method: None, headers: Vec::new(), query: Vec::new() };
     let value = || ValueMatch::Regex(Pattern::new(&expression(place)).unwrap());
     let header = || HeaderMatch { name: HeaderName::new("x-shop").unwrap(), value: value() };
     let bad = || Match { headers: vec![header()], ..plain() };
-    let matches = match like {
-        Like::Absent => return None,
-        Like::BadMatch => vec![bad()],
-        Like::HalfBad => vec![plain(), bad()],
-        Like::Widened => vec![widened(&bad())],
-        Like::HalfWidened => vec![plain(), widened(&bad())],
-        Like::Good(_) | Like::BadAction | Like::Failing | Like::Protected => vec![plain()],
+    let matches = match kind {
+        RuleKind::Absent => return None,
+        RuleKind::BadMatch => vec![bad()],
+        RuleKind::HalfBad => vec![plain(), bad()],
+        RuleKind::Widened => vec![widened(&bad())],
+        RuleKind::HalfWidened => vec![plain(), widened(&bad())],
+        RuleKind::Good(_) | RuleKind::BadAction | RuleKind::Failing | RuleKind::Protected => vec![plain()],
     };
-    let action = match backend(like) {
+    let action = match backend(kind) {
         None => {
             let reason = FailureReason::RuleInvalid;
             Action::Fail(Failure { status: 500, reason, message: "".into() })
@@ -121,28 +121,28 @@ fn rule(place: usize, like: Like) -> Option<Arc<Rule>> {
         request_headers: Vec::new(),
         body_limit: 0,
     };
-    let filters = (like == Like::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
+    let filters = (kind == RuleKind::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
     Some(Arc::new(Rule { id: id(place), matches, filters, action, timeouts, retry: None }))
 }
 
-fn routes(all: &[Like]) -> Vec<Arc<Route>> {
-    let numbered: Vec<(usize, Like)> = all.iter().copied().enumerate().collect();
-    let route = |rules: &[(usize, Like)]| {
+fn routes(all: &[RuleKind]) -> Vec<Arc<Route>> {
+    let numbered: Vec<(usize, RuleKind)> = all.iter().copied().enumerate().collect();
+    let route = |rules: &[(usize, RuleKind)]| {
         let origin = id(rules[0].0).route;
-        let rules = rules.iter().filter_map(|(place, like)| rule(*place, *like)).collect();
+        let rules = rules.iter().filter_map(|(place, kind)| rule(*place, *kind)).collect();
         Arc::new(Route { origin, age: Age::UNKNOWN, hostnames: vec![HostPattern::Any], rules })
     };
     numbered.chunks(RULES_PER_ROUTE).map(route).collect()
 }
 
 /// Translates these rules into a route table.
-pub(in crate::recovery) fn table(all: &[Like]) -> Arc<Resource> {
+pub(in crate::recovery) fn table(all: &[RuleKind]) -> Arc<Resource> {
     let gateway = origin("Gateway", "web".to_owned());
     let listener = ListenerBuilder::new(gateway, "http").routes(routes(all)).build();
     let mut model = Model::default();
     let address = BindAddress { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 80, transport: Transport::Tcp };
     model.ports.insert(address, Arc::new(Port { listeners: vec![listener].into() }));
-    for key in all.iter().filter_map(|like| backend(*like)).map(|name| cluster(&name)) {
+    for key in all.iter().filter_map(|kind| backend(*kind)).map(|name| cluster(&name)) {
         let known = Arc::new(Cluster::new(key.clone(), None));
         Arc::make_mut(&mut model.clusters).insert(key, known);
     }
@@ -153,69 +153,69 @@ pub(in crate::recovery) fn table(all: &[Like]) -> Arc<Resource> {
 
 /// A mock Envoy that rejects tables that contain [`BAD`].
 #[derive(Default)]
-struct Judge {
+struct MockEnvoy {
     /// Whether its error messages quote the rejected expression.
     quotes: bool,
     has: Option<Arc<Resource>>,
-    asked: usize,
+    sent: usize,
 }
 
 fn contains(resource: &Resource, text: &str) -> bool {
     resource.body.value.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
-impl Judge {
+impl MockEnvoy {
     fn version(&self) -> Option<&Arc<str>> {
         self.has.as_ref().map(|has| &has.version)
     }
 
     /// Its error message, if it rejects the table.
-    fn refuses(&self, resource: &Resource, rules: usize) -> Option<String> {
+    fn rejects(&self, resource: &Resource, rules: usize) -> Option<String> {
         let quoted = (0..rules).map(expression).find(|text| contains(resource, text)).filter(|_| self.quotes);
         contains(resource, BAD).then(|| format!("no: {}", quoted.unwrap_or_default()))
     }
 
     /// Receives variants until the search ends, and passes each accepted one to `served`.
-    fn settle(&mut self, rules: &mut Rules, all: &[Like], mut served: impl FnMut(&Resource)) {
-        let whole = table(all);
+    fn settle(&mut self, rules: &mut RuleSearch, all: &[RuleKind], mut served: impl FnMut(&Resource)) {
+        let complete = table(all);
         loop {
-            let form = rules.variant(&whole, self.version());
-            rules.news();
-            if self.version() == Some(&form.version) {
+            let variant = rules.variant(&complete, self.version());
+            rules.unreported();
+            if self.version() == Some(&variant.version) {
                 return;
             }
-            self.asked += 1;
-            match self.refuses(&form, all.len()) {
-                Some(words) => assert_eq!(rules.nack(&form, &words), NackOutcome::Continue),
+            self.sent += 1;
+            match self.rejects(&variant, all.len()) {
+                Some(error_message) => assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue),
                 None => {
-                    served(&form);
-                    self.has = Some(Arc::clone(&form));
-                    rules.ack(&form.version);
+                    served(&variant);
+                    self.has = Some(Arc::clone(&variant));
+                    rules.ack(&variant.version);
                 }
             }
         }
     }
 }
 
-fn bad(all: &[Like]) -> BTreeSet<RuleId> {
-    (0..).zip(all).filter(|(_, like)| like.is_bad()).map(|(place, _)| id(place)).collect()
+fn bad(all: &[RuleKind]) -> BTreeSet<RuleId> {
+    (0..).zip(all).filter(|(_, kind)| kind.is_bad()).map(|(place, _)| id(place)).collect()
 }
 
-fn dropped(rules: &Rules) -> BTreeSet<RuleId> {
-    rules.told.keys().cloned().collect()
+fn dropped(rules: &RuleSearch) -> BTreeSet<RuleId> {
+    rules.reported.keys().cloned().collect()
 }
 
-fn expected(all: &[Like]) -> Arc<str> {
-    let served: Vec<Like> = all.iter().map(|like| like.served()).collect();
+fn expected(all: &[RuleKind]) -> Arc<str> {
+    let served: Vec<RuleKind> = all.iter().map(|kind| kind.served()).collect();
     Arc::clone(&table(&served).version)
 }
 
-fn any_like() -> impl Strategy<Value = Like> {
+fn any_kind() -> impl Strategy<Value = RuleKind> {
     prop_oneof![
-        12 => (0..3_u8).prop_map(Like::Good),
-        1 => Just(Like::BadAction),
-        1 => Just(Like::BadMatch),
-        1 => Just(Like::HalfBad),
+        12 => (0..3_u8).prop_map(RuleKind::Good),
+        1 => Just(RuleKind::BadAction),
+        1 => Just(RuleKind::BadMatch),
+        1 => Just(RuleKind::HalfBad),
     ]
 }
 
@@ -223,25 +223,25 @@ fn any_like() -> impl Strategy<Value = Like> {
 /// Envoy's message, stays dropped while others change, and is served again once fixed.
 #[test]
 fn one_edited_rule_is_dropped_alone() {
-    let mut all = [Like::Good(0); 40];
-    let (mut rules, mut envoy) = (Rules::default(), Judge::default());
+    let mut all = [RuleKind::Good(0); 40];
+    let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
     envoy.settle(&mut rules, &all, |_| {});
-    (all[7], all[8]) = (Like::BadAction, Like::Good(0));
-    envoy.asked = 0;
+    (all[7], all[8]) = (RuleKind::BadAction, RuleKind::Good(0));
+    envoy.sent = 0;
     envoy.settle(&mut rules, &all, |_| {});
-    assert_eq!(envoy.asked, 2, "it is the only suspect, and fails in its place");
-    assert_eq!(rules.news(), None);
-    let told: Vec<_> = rules.told.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
-    assert_eq!(told, [(id(7), "no: ")]);
-    all[30] = Like::Good(1);
-    envoy.asked = 0;
+    assert_eq!(envoy.sent, 2, "it is the only candidate, and its first replacement is accepted");
+    assert_eq!(rules.unreported(), None);
+    let reported: Vec<_> = rules.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
+    assert_eq!(reported, [(id(7), "no: ")]);
+    all[30] = RuleKind::Good(1);
+    envoy.sent = 0;
     envoy.settle(&mut rules, &all, |_| {});
     assert_eq!(
-        (envoy.asked, envoy.version()),
+        (envoy.sent, envoy.version()),
         (1, Some(&expected(&all))),
-        "what is dropped is not asked again"
+        "a dropped rule is not sent again"
     );
-    all[7] = Like::Good(2);
+    all[7] = RuleKind::Good(2);
     envoy.settle(&mut rules, &all, |_| {});
     assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&all).version), BTreeSet::new()));
 }
@@ -249,65 +249,65 @@ fn one_edited_rule_is_dropped_alone() {
 /// All other rules are served from the second attempt on.
 #[test]
 fn an_error_that_quotes_an_expression_identifies_its_rule() {
-    let mut all = [Like::Good(0); 100];
-    all[61] = Like::HalfBad;
-    let (mut rules, mut envoy) = (Rules::default(), Judge { quotes: true, ..Judge::default() });
+    let mut all = [RuleKind::Good(0); 100];
+    all[61] = RuleKind::HalfBad;
+    let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes: true, ..MockEnvoy::default() });
     let mut served = Vec::new();
-    envoy.settle(&mut rules, &all, |form| served.push(form.version.to_string()));
-    let without: Vec<Like> =
-        all.iter().map(|like| if like.is_bad() { Like::Absent } else { *like }).collect();
+    envoy.settle(&mut rules, &all, |variant| served.push(variant.version.to_string()));
+    let without: Vec<RuleKind> =
+        all.iter().map(|kind| if kind.is_bad() { RuleKind::Absent } else { *kind }).collect();
     assert_eq!(served, [table(&without).version.to_string(), expected(&all).to_string()]);
     assert_eq!(
-        envoy.asked, 4,
+        envoy.sent, 4,
         "the whole, without the rule, failing it, and failing it with the expression widened"
     );
 }
 
 #[test]
 fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
-    let all = [Like::Good(0), Like::BadAction, Like::Good(1), Like::BadMatch];
-    let (mut first, mut strict) = (Rules::default(), Judge::default());
+    let all = [RuleKind::Good(0), RuleKind::BadAction, RuleKind::Good(1), RuleKind::BadMatch];
+    let (mut first, mut strict) = (RuleSearch::default(), MockEnvoy::default());
     strict.settle(&mut first, &all, |_| {});
-    for mut envoy in [Judge::default(), Judge { quotes: true, ..Judge::default() }] {
-        let mut rules = Rules::doubting(first.told.clone());
+    for mut envoy in [MockEnvoy::default(), MockEnvoy { quotes: true, ..MockEnvoy::default() }] {
+        let mut rules = RuleSearch::starting_without(first.reported.clone());
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &all, |form| served.push(Arc::clone(&form.version)));
-        assert_eq!(served.first(), Some(&expected(&all)), "what is refused is not the first that it gets");
+        envoy.settle(&mut rules, &all, |variant| served.push(Arc::clone(&variant.version)));
+        assert_eq!(served.first(), Some(&expected(&all)), "the first table has none of the rejected rules");
         assert_eq!((served.last(), dropped(&rules)), (Some(&expected(&all)), bad(&all)));
     }
-    let mut rules = Rules::doubting(first.told.clone());
-    let whole = table(&all);
+    let mut rules = RuleSearch::starting_without(first.reported.clone());
+    let complete = table(&all);
     let mut has = None;
     loop {
-        let form = rules.variant(&whole, has.as_ref());
-        rules.news();
-        if has.as_ref() == Some(&form.version) {
+        let variant = rules.variant(&complete, has.as_ref());
+        rules.unreported();
+        if has.as_ref() == Some(&variant.version) {
             break;
         }
-        has = Some(Arc::clone(&form.version));
-        rules.ack(&form.version);
+        has = Some(Arc::clone(&variant.version));
+        rules.ack(&variant.version);
     }
     assert_eq!(
-        (has.as_ref(), rules.told.len()),
-        (Some(&whole.version), 0),
-        "an Envoy that takes all serves all"
+        (has.as_ref(), rules.reported.len()),
+        (Some(&complete.version), 0),
+        "an Envoy that accepts every rule serves them all"
     );
 }
 
 /// It is neither served in its unprotected version nor left out.
 #[test]
 fn a_protected_candidate_responds_500_until_it_is_tested() {
-    for before in [&[Like::Good(0); 4][..], &[]] {
-        let (mut rules, mut envoy) = (Rules::default(), Judge::default());
+    for before in [&[RuleKind::Good(0); 4][..], &[]] {
+        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
         if !before.is_empty() {
             envoy.settle(&mut rules, before, |_| {});
         }
-        let all = [Like::Good(1), Like::Good(1), Like::BadAction, Like::Protected];
+        let all = [RuleKind::Good(1), RuleKind::Good(1), RuleKind::BadAction, RuleKind::Protected];
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &all, |form| served.push(Arc::clone(&form.version)));
-        let waiting = before.get(2).copied().unwrap_or(Like::Absent);
+        envoy.settle(&mut rules, &all, |variant| served.push(Arc::clone(&variant.version)));
+        let waiting = before.get(2).copied().unwrap_or(RuleKind::Absent);
         let forms =
-            [[waiting, Like::Failing], [Like::Failing, Like::Failing], [Like::Failing, Like::Protected]];
+            [[waiting, RuleKind::Failing], [RuleKind::Failing, RuleKind::Failing], [RuleKind::Failing, RuleKind::Protected]];
         let forms = forms.map(|[third, last]| Arc::clone(&table(&[all[0], all[1], third, last]).version));
         assert_eq!((served.first(), served.last()), (forms.first(), forms.last()));
         assert!(served.iter().all(|version| forms.contains(version)), "{served:?}");
@@ -316,18 +316,18 @@ fn a_protected_candidate_responds_500_until_it_is_tested() {
 
 #[test]
 fn a_fault_outside_the_rules_rejects_the_whole_table() {
-    let whole = table(&[Like::Good(0), Like::Good(1)]);
-    let mut rules = Rules::default();
+    let complete = table(&[RuleKind::Good(0), RuleKind::Good(1)]);
+    let mut rules = RuleSearch::default();
     let mut forms = 0;
-    let refused = loop {
-        let form = rules.variant(&whole, None);
+    let rejected = loop {
+        let variant = rules.variant(&complete, None);
         forms += 1;
-        match rules.nack(&form, "no") {
+        match rules.nack(&variant, "no") {
             NackOutcome::Continue => {}
-            NackOutcome::TableRejected(refused) => break refused,
+            NackOutcome::TableRejected(rejected) => break rejected,
         }
     };
-    assert_eq!((refused.version.clone(), dropped(&rules)), (whole.version.clone(), BTreeSet::new()));
+    assert_eq!((rejected.version.clone(), dropped(&rules)), (complete.version.clone(), BTreeSet::new()));
     assert!(forms <= 8, "{forms} forms");
 }
 
@@ -338,19 +338,19 @@ proptest! {
     /// valid is served throughout.
     #[test]
     fn exactly_the_bad_rules_are_dropped(
-        tables in prop::collection::vec(prop::collection::vec(any_like(), 1..14), 1..5),
+        tables in prop::collection::vec(prop::collection::vec(any_kind(), 1..14), 1..5),
         quotes in any::<bool>(),
     ) {
-        let (mut rules, mut envoy) = (Rules::default(), Judge { quotes, ..Judge::default() });
-        let mut before: Vec<Like> = Vec::new();
+        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes, ..MockEnvoy::default() });
+        let mut before: Vec<RuleKind> = Vec::new();
         for all in &tables {
-            let stays = |place: &usize| matches!((before.get(*place), all[*place]), (Some(Like::Good(_)), Like::Good(_)));
+            let stays = |place: &usize| matches!((before.get(*place), all[*place]), (Some(RuleKind::Good(_)), RuleKind::Good(_)));
             let staying: Vec<usize> = (0..all.len()).filter(stays).collect();
             let mut missed = Vec::new();
-            envoy.settle(&mut rules, all, |form| {
+            envoy.settle(&mut rules, all, |variant| {
                 let name = |place: &&usize| {
                     let id = id(**place);
-                    !contains(form, &format!("{}/{}/0", id.route, id.index))
+                    !contains(variant, &format!("{}/{}/0", id.route, id.index))
                 };
                 missed.extend(staying.iter().filter(name).copied());
             });

@@ -9,7 +9,7 @@ use super::predicate::{self, Predicate};
 use super::radix::{self, Node};
 use super::{HostMatches, Step, first_of};
 use crate::routes::matching::quoted;
-use crate::routes::shape::OnMatch;
+use crate::routes::proto::OnMatch;
 
 /// A hostname reversed, so that a wildcard's key is a prefix of the keys that it covers.
 pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {

@@ -20,42 +20,42 @@ pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list:
 const PATH: &str = ":path";
 
 /// The conditions of a route.
-pub(super) struct Wanted {
-    pub(super) place: Place,
+pub(super) struct Conditions {
+    pub(super) path_kind: PathKind,
     others: Vec<Predicate>,
 }
 
 /// The paths that a route matches.
-pub(super) enum Place {
+pub(super) enum PathKind {
     Exact(String),
     /// A path prefix. The root is empty.
-    Below(String),
+    Prefix(String),
     Pattern(Predicate),
     Any,
 }
 
-impl Wanted {
+impl Conditions {
     /// The conditions of a route match. `None` if headers alone cannot express them.
-    pub(super) fn of(wanted: &RouteMatch) -> Option<Wanted> {
+    pub(super) fn of(wanted: &RouteMatch) -> Option<Conditions> {
         if !wanted.query_parameters.is_empty() {
             return None;
         }
         let others = wanted.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
-        Some(Wanted { place: place(wanted.path_specifier.as_ref()?)?, others })
+        Some(Conditions { path_kind: path_kind(wanted.path_specifier.as_ref()?)?, others })
     }
 
     /// Matches every request.
-    pub(super) fn everything() -> Wanted {
-        Wanted { place: Place::Any, others: Vec::new() }
+    pub(super) fn everything() -> Conditions {
+        Conditions { path_kind: PathKind::Any, others: Vec::new() }
     }
 
     /// All conditions as one predicate, including the path. `None` if it matches everything.
     pub(super) fn all(self) -> Option<Predicate> {
-        let path = match self.place {
-            Place::Exact(path) => Some(is(&path)),
-            Place::Below(path) => (!path.is_empty()).then(|| is_below(&path)),
-            Place::Pattern(predicate) => Some(predicate),
-            Place::Any => None,
+        let path = match self.path_kind {
+            PathKind::Exact(path) => Some(is(&path)),
+            PathKind::Prefix(path) => (!path.is_empty()).then(|| has_prefix(&path)),
+            PathKind::Pattern(predicate) => Some(predicate),
+            PathKind::Any => None,
         };
         all(path.into_iter().chain(self.others).collect())
     }
@@ -102,15 +102,15 @@ pub(super) fn matching(name: &str, expression: String) -> Predicate {
     single(name, MatchPattern::SafeRegex(regex(expression)), false)
 }
 
-fn place(path: &PathSpecifier) -> Option<Place> {
+fn path_kind(path: &PathSpecifier) -> Option<PathKind> {
     match path {
-        PathSpecifier::Path(path) => Some(Place::Exact(path.clone())),
-        PathSpecifier::PathSeparatedPrefix(path) => Some(Place::Below(path.clone())),
-        PathSpecifier::Prefix(all) if all == "/" => Some(Place::Below(String::new())),
-        PathSpecifier::Prefix(all) if all.is_empty() => Some(Place::Any),
+        PathSpecifier::Path(path) => Some(PathKind::Exact(path.clone())),
+        PathSpecifier::PathSeparatedPrefix(path) => Some(PathKind::Prefix(path.clone())),
+        PathSpecifier::Prefix(all) if all == "/" => Some(PathKind::Prefix(String::new())),
+        PathSpecifier::Prefix(all) if all.is_empty() => Some(PathKind::Any),
         PathSpecifier::SafeRegex(pattern) => {
             let pattern = MatchPattern::SafeRegex(regex(pattern_expression(&pattern.regex)?));
-            Some(Place::Pattern(single(PATH, pattern, false)))
+            Some(PathKind::Pattern(single(PATH, pattern, false)))
         }
         _ => None,
     }
@@ -122,7 +122,7 @@ pub(super) fn is(path: &str) -> Predicate {
 }
 
 /// Matches this path prefix with any query.
-pub(super) fn is_below(path: &str) -> Predicate {
+pub(super) fn has_prefix(path: &str) -> Predicate {
     let [below, asked] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), below, asked])
 }

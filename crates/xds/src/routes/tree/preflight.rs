@@ -1,7 +1,7 @@
 //! CORS preflight requests in a match tree.
 //!
 //! The first match that a preflight announces responds to it if it has CORS. Otherwise the preflight is routed like
-//! any other request ([`crate::routes::announced`]). A list has to copy the later routes for that. A tree can
+//! any other request ([`crate::routes::preflights`]). A list has to copy the later routes for that. A tree can
 //! negate instead: it responds unless an earlier match without CORS is announced.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,56 +10,57 @@ use std::ops::Bound;
 use portcullis_model::{HostPattern, Match, PathMatch};
 use portcullis_routing::Ordered;
 
-use super::predicate::{self, Predicate, Wanted};
+use super::predicate::{self, Conditions, Predicate};
 use super::{HostMatches, Step, by_path, first_of, hostnames, radix};
 use crate::filters::cors;
-use crate::routes::announced::answering;
 use crate::routes::matching::{canonical, header, prefix};
-use crate::routes::shape::{OnMatch, Route};
-use crate::routes::{Site, rule};
+use crate::routes::preflights::responding_cors;
+use crate::routes::proto::{OnMatch, Route};
+use crate::routes::{RuleContext, rule};
 use crate::values::exact;
 
 /// The fan-out when a sequence of matches with and without CORS is split.
 const PARTS: usize = 4;
 
 /// The step that responds to preflight requests. `None` if no rule has CORS.
-pub(super) fn step(hosts: &[HostMatches<'_>], site: &Site<'_>) -> Option<Step> {
+pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Option<Step> {
     let paths = CorsPaths::of(hosts)?;
     // For each hostname so far, by key: the predicate that a request announces a match without CORS.
     let mut passing: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
-    let mut answers = BTreeMap::new();
+    let mut responses = BTreeMap::new();
     for host in hosts {
-        let deciding: Vec<&Ordered<'_>> = host.http.iter().filter(|one| paths.meet(one.matched)).collect();
+        let deciding: Vec<&Ordered<'_>> =
+            host.http.iter().filter(|one| paths.overlaps(one.matched)).collect();
         let key = hostnames::reversed(host.hostname);
-        if let Some(then) = first_announced(&deciding, site) {
+        if let Some(then) = first_announced(&deciding, context) {
             let narrower = passing.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
             let narrower = narrower.take_while(|(other, _)| other.starts_with(&key));
             let narrower = narrower.map(|(_, found)| found.clone());
             let when = hostnames::any(narrower.filter(|(other, _)| host.hostname.intersects(other)));
-            answers.insert(host.hostname, first_of([Step { when: when.map(predicate::not), then }]));
+            responses.insert(host.hostname, first_of([Step { when: when.map(predicate::not), then }]));
         }
         passing.extend(passes(&deciding).map(|passes| (key, (host.hostname, passes))));
     }
-    let then = first_of(hostnames::steps(hosts, |host| answers.get(host.hostname)?.clone()))?;
+    let then = first_of(hostnames::steps(hosts, |host| responses.get(host.hostname)?.clone()))?;
     Some(Step { when: predicate::of_header(&header(":method", exact("OPTIONS"))), then })
 }
 
 /// Responds to a preflight if the first of these matches that it announces has CORS.
-fn first_announced(matches: &[&Ordered<'_>], site: &Site<'_>) -> Option<OnMatch> {
+fn first_announced(matches: &[&Ordered<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
     let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
-    in_parts(&runs, site)
+    in_parts(&runs, context)
 }
 
 /// Each part is guarded by the earlier parts, so that a match is repeated a logarithmic number of times.
-fn in_parts(runs: &[&[&Ordered<'_>]], site: &Site<'_>) -> Option<OnMatch> {
+fn in_parts(runs: &[&[&Ordered<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
-        let routes = run.iter().flat_map(|ordered| answers(ordered));
-        return by_path(&routes.map(|route| rule::exempt(route, site)).collect::<Vec<_>>());
+        let routes = run.iter().flat_map(|ordered| responses(ordered));
+        return by_path(&routes.map(|route| rule::exempt(route, context)).collect::<Vec<_>>());
     }
     let (mut steps, mut earlier) = (Vec::new(), Vec::new());
     for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
         steps.extend(
-            in_parts(part, site).map(|then| Step { when: passes(&earlier).map(predicate::not), then }),
+            in_parts(part, context).map(|then| Step { when: passes(&earlier).map(predicate::not), then }),
         );
         earlier.extend(part.iter().copied().flatten());
     }
@@ -67,12 +68,12 @@ fn in_parts(runs: &[&[&Ordered<'_>]], site: &Site<'_>) -> Option<OnMatch> {
 }
 
 fn has_cors(ordered: &Ordered<'_>) -> bool {
-    answering(ordered.rule).is_some()
+    responding_cors(ordered.rule).is_some()
 }
 
-fn answers(ordered: &Ordered<'_>) -> Vec<Route> {
+fn responses(ordered: &Ordered<'_>) -> Vec<Route> {
     let routes = |cors| cors::preflights(cors, ordered.matched, &rule::name(ordered));
-    answering(ordered.rule).map(routes).unwrap_or_default()
+    responding_cors(ordered.rule).map(routes).unwrap_or_default()
 }
 
 /// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
@@ -80,7 +81,7 @@ fn passes(matches: &[&Ordered<'_>]) -> Option<Predicate> {
     let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
         let key = literal(ordered.matched).unwrap_or_default();
         let announcements = cors::announcing(ordered.matched).into_iter();
-        announcements.filter_map(move |wanted| Some((key.clone(), Wanted::of(&wanted)?.all()?)))
+        announcements.filter_map(move |wanted| Some((key.clone(), Conditions::of(&wanted)?.all()?)))
     });
     predicate::any_in(radix::of(each.collect()), &predicate::path_starts_with)
 }
@@ -105,7 +106,7 @@ impl CorsPaths {
         (!paths.is_empty()).then_some(CorsPaths(paths))
     }
 
-    fn meet(&self, matched: &Match) -> bool {
+    fn overlaps(&self, matched: &Match) -> bool {
         let Some(path) = literal(matched) else { return true };
         let below = format!("{path}/");
         self.0.contains(&path)

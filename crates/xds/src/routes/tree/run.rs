@@ -2,26 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use super::predicate::{self, Place};
+use super::predicate::{self, PathKind};
 use super::{Entry, Step, first_of, header};
-use crate::routes::shape::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch};
+use crate::routes::proto::{MatchMap, Matcher, MatcherTree, MatcherType, OnMatch};
 
 /// Entries of one kind of path.
 pub(super) enum Run {
     /// Exact paths, which never overlap.
     Exact(BTreeMap<String, Vec<Entry>>),
     /// Path prefixes. The longest match wins.
-    Below(BTreeMap<String, Vec<Entry>>),
+    Prefix(BTreeMap<String, Vec<Entry>>),
     /// Regular expressions and catch-all entries, tried in order.
     Listed(Vec<Entry>),
 }
 
 impl Run {
     pub(super) fn of(entry: Entry) -> Run {
-        let mut run = match &entry.wanted.place {
-            Place::Exact(_) => Run::Exact(BTreeMap::new()),
-            Place::Below(_) => Run::Below(BTreeMap::new()),
-            Place::Pattern(_) | Place::Any => return Run::Listed(vec![entry]),
+        let mut run = match &entry.wanted.path_kind {
+            PathKind::Exact(_) => Run::Exact(BTreeMap::new()),
+            PathKind::Prefix(_) => Run::Prefix(BTreeMap::new()),
+            PathKind::Pattern(_) | PathKind::Any => return Run::Listed(vec![entry]),
         };
         run.push(entry);
         run
@@ -29,21 +29,23 @@ impl Run {
 
     /// Whether the next entry can join the run without overtaking an earlier one.
     pub(super) fn takes(&self, entry: &Entry) -> bool {
-        match (self, &entry.wanted.place) {
-            (Run::Exact(_), Place::Exact(_)) | (Run::Listed(_), Place::Pattern(_) | Place::Any) => true,
-            (Run::Below(run), Place::Below(path)) => !above(path).any(|above| run.contains_key(above)),
+        match (self, &entry.wanted.path_kind) {
+            (Run::Exact(_), PathKind::Exact(_)) | (Run::Listed(_), PathKind::Pattern(_) | PathKind::Any) => {
+                true
+            }
+            (Run::Prefix(run), PathKind::Prefix(path)) => !above(path).any(|above| run.contains_key(above)),
             _ => false,
         }
     }
 
     /// Adds an entry that can join the run.
     pub(super) fn push(&mut self, entry: Entry) {
-        let entries = match (self, &entry.wanted.place) {
-            (Run::Exact(run), Place::Exact(path)) | (Run::Below(run), Place::Below(path)) => {
+        let entries = match (self, &entry.wanted.path_kind) {
+            (Run::Exact(run), PathKind::Exact(path)) | (Run::Prefix(run), PathKind::Prefix(path)) => {
                 run.entry(path.clone()).or_default()
             }
             (Run::Listed(run), _) => run,
-            (Run::Exact(_) | Run::Below(_), _) => return,
+            (Run::Exact(_) | Run::Prefix(_), _) => return,
         };
         entries.push(entry);
     }
@@ -52,8 +54,8 @@ impl Run {
     pub(super) fn steps(self) -> Vec<Step> {
         match self {
             Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is))],
-            Run::Below(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is_below))],
-            Run::Exact(run) | Run::Below(run) => run.into_values().flatten().map(Entry::step).collect(),
+            Run::Prefix(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::has_prefix))],
+            Run::Exact(run) | Run::Prefix(run) => run.into_values().flatten().map(Entry::step).collect(),
             Run::Listed(entries) => entries.into_iter().map(Entry::step).collect(),
         }
     }
@@ -85,7 +87,7 @@ fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Pre
 impl Entry {
     /// The entry without its path condition.
     fn anywhere(mut self) -> Entry {
-        self.wanted.place = Place::Any;
+        self.wanted.path_kind = PathKind::Any;
         self
     }
 }

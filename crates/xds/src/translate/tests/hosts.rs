@@ -72,8 +72,8 @@ fn virtual_hosts_follow_the_names_of_their_clusters() {
     with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
     assert_eq!(made(&mut translator, &model), 3);
     let own = certificate(2);
-    let spoken = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&own)))));
-    Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(spoken));
+    let default_alpn = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&own)))));
+    Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(default_alpn));
     assert_eq!(made(&mut translator, &model), 1);
     let without = for_hosts(9, "/a", &["c.test"]);
     with_routes(&mut model, vec![without, for_hosts(2, "/b", &["b.test"])]);

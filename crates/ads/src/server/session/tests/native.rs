@@ -2,24 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use super::super::Notice;
-use super::super::client::{Client, Manner};
-use super::super::world::{POISON, World, poisoned, snapshot};
-use super::protocol::{brings, next, publish, refused, short, takes, world};
+use super::super::SessionEvent;
+use super::super::client::{Client, ReplyMode};
+use super::super::fixtures::{POISON, Resources, poisoned, snapshot};
+use super::protocol::{adds, next, publish, rejected, removes, resources, summary};
 use crate::resource::Engine;
 use crate::resource::ResourceType::{
     self, Cluster, Listener, NativeCluster, NativeEndpoints, NativeListener, NativePort, NativeRoute,
     NativeRule, NativeSecret,
 };
-use crate::server::edition::Edition;
+use crate::server::version::VersionedSnapshot;
 
-fn client(world: &World) -> Client {
+fn client(resources: &Resources) -> Client {
     let mut client = Client::of(Engine::Native, poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
-    publish(&mut client, world);
+    publish(&mut client, resources);
     client
 }
 
-fn whole() -> World {
+fn whole() -> Resources {
     ResourceType::NATIVE.into_iter().map(|kind| ((kind, "a"), 0)).collect()
 }
 
@@ -31,33 +31,33 @@ fn additions_are_sent_together_and_removals_after_their_ack() {
     let order =
         [NativeEndpoints, NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
     for kind in order {
-        assert_eq!(next(&mut client), brings(kind, &["a"]));
+        assert_eq!(next(&mut client), adds(kind, &["a"]));
     }
     assert_eq!(next(&mut client), None);
-    client.finish(Manner::Named);
-    assert!(client.notices.contains(&Notice::Settled(1)));
+    client.finish(ReplyMode::Named);
+    assert!(client.notices.contains(&SessionEvent::Settled(1)));
 
-    publish(&mut client, &world([(NativePort, "b", 0)]));
+    publish(&mut client, &resources([(NativePort, "b", 0)]));
     assert_eq!(next(&mut client), Some((NativePort, vec!["b".to_owned()], vec!["a".to_owned()])));
-    assert_eq!(next(&mut client), None, "what the port may still serve with stays until it is gone");
-    client.process(Manner::Named);
+    assert_eq!(next(&mut client), None, "the port's dependencies stay until its removal is acknowledged");
+    client.process(ReplyMode::Named);
     let reverse = [NativeListener, NativeRoute, NativeRule, NativeCluster, NativeEndpoints, NativeSecret];
     for kind in reverse {
-        assert_eq!(next(&mut client), takes(kind, &["a"]));
-        client.process(Manner::Named);
+        assert_eq!(next(&mut client), removes(kind, &["a"]));
+        client.process(ReplyMode::Named);
     }
 }
 
 /// Otherwise a proxy could not know that its configuration is complete.
 #[test]
 fn empty_types_get_a_response_too() {
-    let mut client = client(&World::new());
-    let mut answered = BTreeSet::new();
+    let mut client = client(&Resources::new());
+    let mut take_in_flight = BTreeSet::new();
     while let Some((kind, brought, _)) = next(&mut client) {
         assert_eq!(brought, Vec::<String>::new());
-        answered.insert(kind);
+        take_in_flight.insert(kind);
     }
-    assert_eq!(answered, ResourceType::NATIVE.into_iter().collect());
+    assert_eq!(take_in_flight, ResourceType::NATIVE.into_iter().collect());
 }
 
 #[test]
@@ -65,11 +65,11 @@ fn a_changed_rule_is_all_that_is_sent() {
     let mut known = whole();
     known.insert((NativeRule, "b"), 0);
     let mut client = client(&known);
-    client.finish(Manner::Named);
+    client.finish(ReplyMode::Named);
     known.insert((NativeRule, "b"), 1);
     publish(&mut client, &known);
-    assert_eq!(next(&mut client), brings(NativeRule, &["b"]));
-    client.process(Manner::Named);
+    assert_eq!(next(&mut client), adds(NativeRule, &["b"]));
+    client.process(ReplyMode::Named);
     assert_eq!(next(&mut client), None);
 }
 
@@ -77,50 +77,50 @@ fn a_changed_rule_is_all_that_is_sent() {
 #[test]
 fn the_rest_of_a_nacked_response_is_accepted() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
-    let mut rules: World = names.into_iter().map(|name| ((NativeRule, name), 0)).collect();
+    let mut rules: Resources = names.into_iter().map(|name| ((NativeRule, name), 0)).collect();
     rules.insert((NativeRule, "d"), POISON);
     let mut client = client(&rules);
     let mut sent = 0;
-    while let Some(response) = client.receive().map(short) {
+    while let Some(response) = client.receive().map(summary) {
         sent += response.1.len();
     }
     assert_eq!(sent, 7);
-    while client.process(Manner::Named) {}
+    while client.process(ReplyMode::Named) {}
     assert_eq!(next(&mut client), None);
-    assert_eq!(refused(&client), ["d"]);
+    assert_eq!(rejected(&client), ["d"]);
     assert_eq!(client.has.len(), 6);
     let applied = client.notices.iter().find_map(|notice| match notice {
-        Notice::Applied(NativeRule, resources) => Some(resources.len()),
+        SessionEvent::Applied(NativeRule, resources) => Some(resources.len()),
         _ => None,
     });
     assert_eq!(applied, Some(6));
-    assert!(client.notices.contains(&Notice::Settled(1)));
+    assert!(client.notices.contains(&SessionEvent::Settled(1)));
 }
 
 /// A native proxy waits for every referenced resource until it has accepted or rejected it.
 #[test]
 fn a_rejected_resource_is_sent_again_on_the_next_stream() {
-    let mut client = client(&world([(NativeRule, "a", 0), (NativeRule, "b", POISON)]));
-    client.finish(Manner::Named);
+    let mut client = client(&resources([(NativeRule, "a", 0), (NativeRule, "b", POISON)]));
+    client.finish(ReplyMode::Named);
     client.notices.clear();
     client.reconnect();
-    client.finish(Manner::Named);
-    assert_eq!(refused(&client), ["b"]);
+    client.finish(ReplyMode::Named);
+    assert_eq!(rejected(&client), ["b"]);
 }
 
 #[test]
 fn a_snapshot_for_another_engine_is_ignored() {
     let mut ours = client(&whole());
-    ours.finish(Manner::Named);
+    ours.finish(ReplyMode::Named);
     let had = ours.has.clone();
-    let envoys = world([(Cluster, "a", 0), (Listener, "a", 0)]);
+    let envoys = resources([(Cluster, "a", 0), (Listener, "a", 0)]);
     publish(&mut ours, &envoys);
-    ours.finish(Manner::Named);
+    ours.finish(ReplyMode::Named);
     assert_eq!(ours.has, had);
 
     let mut envoy = Client::new(BTreeSet::new());
-    envoy.publish(Edition { generation: 1, snapshot: snapshot(&whole()) });
+    envoy.publish(VersionedSnapshot { generation: 1, snapshot: snapshot(&whole()) });
     assert_eq!(envoy.receive(), None, "it waits, as if nothing was published");
-    envoy.publish(Edition { generation: 2, snapshot: snapshot(&envoys) });
-    assert_eq!(envoy.receive().map(short), brings(Cluster, &["a"]));
+    envoy.publish(VersionedSnapshot { generation: 2, snapshot: snapshot(&envoys) });
+    assert_eq!(envoy.receive().map(summary), adds(Cluster, &["a"]));
 }

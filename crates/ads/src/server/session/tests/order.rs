@@ -4,26 +4,26 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::super::client::{Client, Manner};
-use super::super::world::{World, snapshot};
+use super::super::client::{Client, ReplyMode};
+use super::super::fixtures::{Resources, snapshot};
 use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes};
-use crate::server::edition::Edition;
+use crate::server::version::VersionedSnapshot;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Each listener uses the route table of the same name. That refers to the cluster of the same name and, depending
 /// on its flavour, to a second one. Names missing from `flavours` do not exist.
-fn coherent(flavours: &BTreeMap<&'static str, u8>) -> World {
-    let mut world = World::new();
+fn coherent(flavours: &BTreeMap<&'static str, u8>) -> Resources {
+    let mut resources = Resources::new();
     for (name, flavour) in flavours {
-        world.insert((Listener, name), 0);
-        world.insert((Routes, name), *flavour);
+        resources.insert((Listener, name), 0);
+        resources.insert((Routes, name), *flavour);
         for cluster in clusters(*flavour).into_iter().chain([*name]) {
-            world.insert((Cluster, cluster), 0);
-            world.insert((Endpoints, cluster), *flavour);
+            resources.insert((Cluster, cluster), 0);
+            resources.insert((Endpoints, cluster), *flavour);
         }
     }
-    world
+    resources
 }
 
 fn clusters(flavour: u8) -> Option<&'static str> {
@@ -46,7 +46,7 @@ fn follow(client: &mut Client) {
 }
 
 fn version_of(kind: ResourceType, flavour: u8, name: &str) -> String {
-    super::super::world::version(kind, name, flavour)
+    super::super::fixtures::version(kind, name, flavour)
 }
 
 /// The clusters that the client's route tables refer to, but that it lacks or has no endpoints for.
@@ -71,19 +71,19 @@ proptest! {
     /// slowly the client replies. Each step may publish, then receives and processes some responses.
     #[test]
     fn make_before_break(
-        steps in prop::collection::vec((prop::option::weighted(0.3, worlds()), 0..3_usize, 0..3_usize), 1..60),
+        steps in prop::collection::vec((prop::option::weighted(0.3, any_resources()), 0..3_usize, 0..3_usize), 1..60),
     ) {
         let mut client = Client::new(std::collections::BTreeSet::new());
-        for (world, received, processed) in steps {
-            if let Some(flavours) = world {
+        for (resources, received, processed) in steps {
+            if let Some(flavours) = resources {
                 let generation = client.newest.generation + 1;
-                client.publish(Edition { generation, snapshot: snapshot(&coherent(&flavours)) });
+                client.publish(VersionedSnapshot { generation, snapshot: snapshot(&coherent(&flavours)) });
             }
             for _ in 0..received {
                 client.receive();
             }
             for _ in 0..processed {
-                client.process(Manner::Named);
+                client.process(ReplyMode::Named);
                 follow(&mut client);
                 prop_assert_eq!(missing(&client), []);
             }
@@ -91,6 +91,6 @@ proptest! {
     }
 }
 
-fn worlds() -> impl Strategy<Value = BTreeMap<&'static str, u8>> {
+fn any_resources() -> impl Strategy<Value = BTreeMap<&'static str, u8>> {
     prop::collection::btree_map(prop::sample::select(NAMES.to_vec()), 0..5_u8, 0..4)
 }

@@ -4,55 +4,55 @@ use std::collections::BTreeSet;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryResponse;
 
-use super::super::Notice;
-use super::super::client::{Client, Manner};
-use super::super::world::{POISON, World, poisoned, snapshot};
+use super::super::SessionEvent;
+use super::super::client::{Client, ReplyMode};
+use super::super::fixtures::{POISON, Resources, poisoned, snapshot};
 use crate::limits;
 use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes, Secret};
-use crate::server::edition::Edition;
 use crate::server::event::RefusalReason;
+use crate::server::version::VersionedSnapshot;
 
 /// A client that has not received anything yet, with this world published.
-fn client(world: &World) -> Client {
+fn client(resources: &Resources) -> Client {
     let mut client = Client::new(poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
-    publish(&mut client, world);
+    publish(&mut client, resources);
     client
 }
 
-pub(super) fn publish(client: &mut Client, world: &World) {
+pub(super) fn publish(client: &mut Client, resources: &Resources) {
     let generation = client.newest.generation + 1;
-    client.publish(Edition { generation, snapshot: snapshot(world) });
+    client.publish(VersionedSnapshot { generation, snapshot: snapshot(resources) });
 }
 
-pub(super) fn world<const N: usize>(entries: [(ResourceType, &'static str, u8); N]) -> World {
+pub(super) fn resources<const N: usize>(entries: [(ResourceType, &'static str, u8); N]) -> Resources {
     entries.into_iter().map(|(kind, name, flavour)| ((kind, name), flavour)).collect()
 }
 
 /// A response's type, added names and removed names.
-pub(super) type Short = (ResourceType, Vec<String>, Vec<String>);
+pub(super) type Summary = (ResourceType, Vec<String>, Vec<String>);
 
-pub(super) fn short(response: &DeltaDiscoveryResponse) -> Short {
+pub(super) fn summary(response: &DeltaDiscoveryResponse) -> Summary {
     let kind = ResourceType::of_url(&response.type_url).unwrap();
-    let brings = response.resources.iter().map(|resource| resource.name.clone()).collect();
-    (kind, brings, response.removed_resources.clone())
+    let adds = response.resources.iter().map(|resource| resource.name.clone()).collect();
+    (kind, adds, response.removed_resources.clone())
 }
 
-pub(super) fn next(client: &mut Client) -> Option<Short> {
-    client.receive().map(short)
+pub(super) fn next(client: &mut Client) -> Option<Summary> {
+    client.receive().map(summary)
 }
 
-pub(super) fn brings(kind: ResourceType, names: &[&str]) -> Option<Short> {
+pub(super) fn adds(kind: ResourceType, names: &[&str]) -> Option<Summary> {
     Some((kind, names.iter().map(ToString::to_string).collect(), Vec::new()))
 }
 
-pub(super) fn takes(kind: ResourceType, names: &[&str]) -> Option<Short> {
+pub(super) fn removes(kind: ResourceType, names: &[&str]) -> Option<Summary> {
     Some((kind, Vec::new(), names.iter().map(ToString::to_string).collect()))
 }
 
 /// The names of the rejected resources.
-pub(super) fn refused(client: &Client) -> Vec<String> {
-    let name = |notice: &Notice| match notice {
-        Notice::Refused(_, refusal) => Some(refusal.resource.name.to_string()),
+pub(super) fn rejected(client: &Client) -> Vec<String> {
+    let name = |notice: &SessionEvent| match notice {
+        SessionEvent::Refused(_, nack) => Some(nack.resource.name.to_string()),
         _ => None,
     };
     client.notices.iter().filter_map(name).collect()
@@ -63,11 +63,11 @@ pub(super) fn refused(client: &Client) -> Vec<String> {
 fn a_client_waits_until_something_is_published() {
     let mut client = Client::new(BTreeSet::new());
     assert_eq!(next(&mut client), None);
-    publish(&mut client, &World::new());
-    assert_eq!(next(&mut client), brings(Cluster, &[]));
+    publish(&mut client, &Resources::new());
+    assert_eq!(next(&mut client), adds(Cluster, &[]));
     assert_eq!(next(&mut client), None, "listeners wait for the clusters");
-    client.process(Manner::Named);
-    assert_eq!(next(&mut client), brings(Listener, &[]));
+    client.process(ReplyMode::Named);
+    assert_eq!(next(&mut client), adds(Listener, &[]));
     assert_eq!(next(&mut client), None);
 }
 
@@ -75,77 +75,77 @@ fn a_client_waits_until_something_is_published() {
 #[test]
 fn a_reconnecting_client_gets_what_it_lacks() {
     let mut client =
-        client(&world([(Cluster, "a", 0), (Cluster, "b", 0), (Endpoints, "a", 0), (Listener, "a", 0)]));
+        client(&resources([(Cluster, "a", 0), (Cluster, "b", 0), (Endpoints, "a", 0), (Listener, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(Manner::Named);
+    client.finish(ReplyMode::Named);
     client.reconnect();
     assert_eq!(next(&mut client), None, "it has everything");
 
-    publish(&mut client, &world([(Cluster, "a", 1), (Endpoints, "a", 0), (Listener, "a", 1)]));
+    publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0), (Listener, "a", 1)]));
     client.reconnect();
-    assert_eq!(next(&mut client), brings(Cluster, &["a"]));
-    assert_eq!(next(&mut client), brings(Endpoints, &["a"]), "a changed cluster waits for its endpoints");
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]));
+    assert_eq!(next(&mut client), adds(Endpoints, &["a"]), "a changed cluster waits for its endpoints");
     assert_eq!(next(&mut client), None);
-    client.process(Manner::Named);
-    assert_eq!(next(&mut client), brings(Listener, &["a"]));
-    client.process(Manner::Named);
+    client.process(ReplyMode::Named);
+    assert_eq!(next(&mut client), adds(Listener, &["a"]));
+    client.process(ReplyMode::Named);
     assert_eq!(next(&mut client), None);
-    client.process(Manner::Named);
-    assert_eq!(next(&mut client), takes(Cluster, &["b"]));
+    client.process(ReplyMode::Named);
+    assert_eq!(next(&mut client), removes(Cluster, &["b"]));
 }
 
 /// It also settles immediately.
 #[test]
 fn an_equal_snapshot_sends_nothing() {
-    let same = world([(Cluster, "a", 0), (Listener, "a", 0)]);
+    let same = resources([(Cluster, "a", 0), (Listener, "a", 0)]);
     let mut client = client(&same);
-    client.finish(Manner::Named);
+    client.finish(ReplyMode::Named);
     publish(&mut client, &same);
     client.notices.clear();
     assert_eq!(next(&mut client), None);
     client.notices.extend(client.session.notices());
-    assert_eq!(client.notices, [Notice::Settled(2)]);
+    assert_eq!(client.notices, [SessionEvent::Settled(2)]);
 }
 
 /// The resource is sent once it exists.
 #[test]
 fn an_absent_name_is_reported_as_removed() {
-    let mut client = client(&World::new());
-    client.finish(Manner::Named);
+    let mut client = client(&Resources::new());
+    client.finish(ReplyMode::Named);
     client.subscribe(Routes, "a");
-    assert_eq!(next(&mut client), takes(Routes, &["a"]));
+    assert_eq!(next(&mut client), removes(Routes, &["a"]));
     assert_eq!(next(&mut client), None);
-    client.process(Manner::Named);
-    publish(&mut client, &world([(Routes, "a", 0), (Routes, "b", 0)]));
-    assert_eq!(next(&mut client), brings(Routes, &["a"]));
+    client.process(ReplyMode::Named);
+    publish(&mut client, &resources([(Routes, "a", 0), (Routes, "b", 0)]));
+    assert_eq!(next(&mut client), adds(Routes, &["a"]));
 }
 
 /// The client may have discarded the resource. After unsubscribing it gets no more updates.
 #[test]
 fn every_subscription_gets_a_response() {
-    let mut client = client(&world([(Secret, "a", 0)]));
+    let mut client = client(&resources([(Secret, "a", 0)]));
     client.subscribe(Secret, "a");
-    client.finish(Manner::Named);
+    client.finish(ReplyMode::Named);
     client.subscribe(Secret, "a");
-    assert_eq!(next(&mut client), brings(Secret, &["a"]));
-    client.process(Manner::Named);
+    assert_eq!(next(&mut client), adds(Secret, &["a"]));
+    client.process(ReplyMode::Named);
     client.unsubscribe(Secret, "a");
-    publish(&mut client, &world([(Secret, "a", 1)]));
+    publish(&mut client, &resources([(Secret, "a", 1)]));
     assert_eq!(next(&mut client), None);
 }
 
 /// They are sent even while clusters and listeners await an ACK.
 #[test]
 fn endpoints_wait_for_nothing() {
-    let mut client = client(&world([(Cluster, "a", 0), (Endpoints, "a", 0)]));
+    let mut client = client(&resources([(Cluster, "a", 0), (Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(Manner::Named);
-    publish(&mut client, &world([(Cluster, "a", 1), (Endpoints, "a", 0)]));
-    assert_eq!(next(&mut client), brings(Cluster, &["a"]));
-    assert_eq!(next(&mut client), brings(Endpoints, &["a"]));
+    client.finish(ReplyMode::Named);
+    publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0)]));
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]));
+    assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
     for flavour in 1..4 {
-        publish(&mut client, &world([(Cluster, "a", 2), (Endpoints, "a", flavour)]));
-        assert_eq!(next(&mut client), brings(Endpoints, &["a"]), "flavour {flavour}");
+        publish(&mut client, &resources([(Cluster, "a", 2), (Endpoints, "a", flavour)]));
+        assert_eq!(next(&mut client), adds(Endpoints, &["a"]), "flavour {flavour}");
         assert_eq!(next(&mut client), None, "clusters wait for the round's end");
     }
 }
@@ -153,28 +153,28 @@ fn endpoints_wait_for_nothing() {
 /// It delays each change only up to the timeout, and intermediate snapshots are skipped.
 #[test]
 fn a_silent_client_gets_everything_in_the_end() {
-    let mut client = client(&world([(Cluster, "a", 0), (Listener, "a", 0)]));
-    assert_eq!(next(&mut client), brings(Cluster, &["a"]));
+    let mut client = client(&resources([(Cluster, "a", 0), (Listener, "a", 0)]));
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]));
     assert_eq!(next(&mut client), None);
-    publish(&mut client, &world([(Cluster, "a", 1), (Listener, "a", 1)]));
-    publish(&mut client, &world([(Cluster, "a", 2), (Listener, "a", 2)]));
-    client.now += limits::HOLD;
-    assert_eq!(next(&mut client), brings(Listener, &["a"]), "of the round's snapshot");
+    publish(&mut client, &resources([(Cluster, "a", 1), (Listener, "a", 1)]));
+    publish(&mut client, &resources([(Cluster, "a", 2), (Listener, "a", 2)]));
+    client.now += limits::ACK_TIMEOUT;
+    assert_eq!(next(&mut client), adds(Listener, &["a"]), "of the round's snapshot");
     assert_eq!(next(&mut client), None);
-    client.now += limits::HOLD;
-    assert_eq!(next(&mut client), brings(Cluster, &["a"]), "of the newest");
+    client.now += limits::ACK_TIMEOUT;
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]), "of the newest");
     assert_eq!(next(&mut client), None);
-    client.now += limits::HOLD;
-    assert_eq!(next(&mut client), brings(Listener, &["a"]));
+    client.now += limits::ACK_TIMEOUT;
+    assert_eq!(next(&mut client), adds(Listener, &["a"]));
     assert_eq!(next(&mut client), None);
 }
 
 #[test]
 fn acks_of_superseded_or_unknown_responses_are_ignored() {
-    let mut client = client(&world([(Endpoints, "a", 0)]));
+    let mut client = client(&resources([(Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
     while next(&mut client).is_some() {}
-    publish(&mut client, &world([(Endpoints, "a", 1)]));
+    publish(&mut client, &resources([(Endpoints, "a", 1)]));
     while next(&mut client).is_some() {}
     client.notices.clear();
     for nonce in ["1", "77", "x"] {
@@ -187,22 +187,22 @@ fn acks_of_superseded_or_unknown_responses_are_ignored() {
 #[test]
 fn a_nack_that_names_a_resource_quarantines_only_that_one() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
-    let mut poisonous: World = names.into_iter().map(|name| ((Listener, name), 0)).collect();
+    let mut poisonous: Resources = names.into_iter().map(|name| ((Listener, name), 0)).collect();
     poisonous.insert((Listener, "d"), POISON);
     let mut client = client(&poisonous);
-    client.finish(Manner::Named);
-    assert_eq!(refused(&client), ["d"]);
+    client.finish(ReplyMode::Named);
+    assert_eq!(rejected(&client), ["d"]);
     assert_eq!(client.has.len(), 6);
-    assert!(client.notices.contains(&Notice::Settled(1)));
+    assert!(client.notices.contains(&SessionEvent::Settled(1)));
 
     client.notices.clear();
     poisonous.insert((Listener, "a"), 1);
     publish(&mut client, &poisonous);
-    client.finish(Manner::Named);
-    assert_eq!(refused(&client), [""; 0], "it is not sent again");
+    client.finish(ReplyMode::Named);
+    assert_eq!(rejected(&client), [""; 0], "it is not sent again");
     poisonous.insert((Listener, "d"), 1);
     publish(&mut client, &poisonous);
-    client.finish(Manner::Named);
+    client.finish(ReplyMode::Named);
     assert_eq!(client.has.len(), 7, "another version is tried");
 }
 
@@ -210,14 +210,14 @@ fn a_nack_that_names_a_resource_quarantines_only_that_one() {
 #[test]
 fn a_nack_without_names_is_bisected() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
-    let mut poisonous: World = names.into_iter().map(|name| ((Routes, name), 0)).collect();
+    let mut poisonous: Resources = names.into_iter().map(|name| ((Routes, name), 0)).collect();
     poisonous.insert((Routes, "b"), POISON);
     poisonous.insert((Routes, "g"), POISON);
     let mut client = client(&poisonous);
     client.request(Routes, |request| request.resource_names_subscribe = names.map(str::to_owned).to_vec());
     client.names.insert(Routes, names.map(str::to_owned).into());
-    client.finish(Manner::Nameless);
-    let mut found = refused(&client);
+    client.finish(ReplyMode::Nameless);
+    let mut found = rejected(&client);
     found.sort();
     assert_eq!(found, ["b", "g"]);
     assert_eq!(client.has.len(), 5);
@@ -226,40 +226,40 @@ fn a_nack_without_names_is_bisected() {
 /// It is also what a client gets when it subscribes again.
 #[test]
 fn the_last_good_version_stays() {
-    let mut client = client(&world([(Secret, "a", 0)]));
+    let mut client = client(&resources([(Secret, "a", 0)]));
     client.subscribe(Secret, "a");
-    client.finish(Manner::Named);
-    let good = client.version(Secret, "a").unwrap().to_owned();
-    publish(&mut client, &world([(Secret, "a", POISON)]));
-    client.finish(Manner::Named);
-    assert_eq!(client.version(Secret, "a"), Some(good.as_str()));
+    client.finish(ReplyMode::Named);
+    let last_good = client.version(Secret, "a").unwrap().to_owned();
+    publish(&mut client, &resources([(Secret, "a", POISON)]));
+    client.finish(ReplyMode::Named);
+    assert_eq!(client.version(Secret, "a"), Some(last_good.as_str()));
     client.subscribe(Secret, "a");
-    client.finish(Manner::Named);
-    assert_eq!(client.version(Secret, "a"), Some(good.as_str()));
+    client.finish(ReplyMode::Named);
+    assert_eq!(client.version(Secret, "a"), Some(last_good.as_str()));
 }
 
 /// A client that reconnects, even with no resources, gets the last good version.
 #[test]
 fn a_nack_is_remembered_across_streams() {
-    let mut client = client(&world([(Cluster, "a", 0), (Cluster, "b", 0)]));
-    client.finish(Manner::Named);
-    let good = client.has.clone();
-    publish(&mut client, &world([(Cluster, "a", 0), (Cluster, "b", POISON)]));
-    client.finish(Manner::Named);
+    let mut client = client(&resources([(Cluster, "a", 0), (Cluster, "b", 0)]));
+    client.finish(ReplyMode::Named);
+    let last_good = client.has.clone();
+    publish(&mut client, &resources([(Cluster, "a", 0), (Cluster, "b", POISON)]));
+    client.finish(ReplyMode::Named);
     client.notices.clear();
     client.has.clear();
     client.reconnect();
-    client.finish(Manner::Named);
-    assert_eq!(refused(&client), [""; 0]);
-    assert_eq!(client.has, good);
+    client.finish(ReplyMode::Named);
+    assert_eq!(rejected(&client), [""; 0]);
+    assert_eq!(client.has, last_good);
 }
 
 /// The port may become free.
 #[test]
 fn a_listener_that_cannot_bind_is_tried_again() {
-    let mut client = client(&world([(Listener, "a", 0)]));
+    let mut client = client(&resources([(Listener, "a", 0)]));
     client.receive();
-    client.process(Manner::Named);
+    client.process(ReplyMode::Named);
     client.receive();
     let message = "Error adding/updating listener(s) a: cannot bind '0.0.0.0:80': Address already in use\n";
     client.request(Listener, |request| {
@@ -268,7 +268,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
             Some(envoy_types::pb::google::rpc::Status { message: message.to_owned(), ..Default::default() });
     });
     let said = client.notices.iter().find_map(|notice| match notice {
-        Notice::Refused(Listener, refusal) => Some((refusal.reason, refusal.message.to_string())),
+        SessionEvent::Refused(Listener, nack) => Some((nack.reason, nack.message.to_string())),
         _ => None,
     });
     assert_eq!(
@@ -278,26 +278,26 @@ fn a_listener_that_cannot_bind_is_tried_again() {
     assert_eq!(next(&mut client), None);
     assert_eq!(client.session.wake(), Some(client.now + limits::BIND_RETRY));
     client.now += limits::BIND_RETRY;
-    assert_eq!(next(&mut client), brings(Listener, &["a"]));
+    assert_eq!(next(&mut client), adds(Listener, &["a"]));
 }
 
 /// Envoy subscribes to an endpoints name only once, so they are sent again for each cluster that needs them.
 #[test]
 fn endpoints_follow_each_cluster_that_names_them() {
-    let mut client = client(&world([(Cluster, "a", 0), (Endpoints, "a", 0)]));
+    let mut client = client(&resources([(Cluster, "a", 0), (Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(Manner::Named);
-    publish(&mut client, &world([(Cluster, "a", 1), (Endpoints, "a", 0)]));
-    assert_eq!(next(&mut client), brings(Cluster, &["a"]));
-    assert_eq!(next(&mut client), brings(Endpoints, &["a"]));
+    client.finish(ReplyMode::Named);
+    publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0)]));
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]));
+    assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
 }
 
 /// They may have the same address.
 #[test]
 fn added_and_removed_listeners_share_one_response() {
-    let mut client = client(&world([(Listener, "a", 0)]));
-    client.finish(Manner::Named);
-    publish(&mut client, &world([(Listener, "b", 0)]));
+    let mut client = client(&resources([(Listener, "a", 0)]));
+    client.finish(ReplyMode::Named);
+    publish(&mut client, &resources([(Listener, "b", 0)]));
     let both = (Listener, vec!["b".to_owned()], vec!["a".to_owned()]);
     assert_eq!(next(&mut client), Some(both));
 }

@@ -10,24 +10,24 @@ use portcullis_model::{Action, Cors, Match, PathMatch, Rule};
 use portcullis_routing::Ordered;
 
 use super::matching::{canonical, header, path_expression, prefix};
-use super::shape::Route;
-use super::{Site, rule};
+use super::proto::Route;
+use super::{RuleContext, rule};
 use crate::filters::cors;
 use crate::values::{matcher, regex};
 
 const OPTIONS: &str = "OPTIONS";
 
 /// The routes for preflight requests.
-pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
+pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     let each = decisive(ordered).into_iter().flat_map(|index| {
         let (earlier, rest) = ordered.split_at(index);
-        let Some((announced, later)) = rest.split_first() else { return Vec::new() };
-        match answering(announced.rule) {
+        let Some((requested, later)) = rest.split_first() else { return Vec::new() };
+        match responding_cors(requested.rule) {
             Some(cors) => {
-                let routes = cors::preflights(cors, announced.matched, &rule::name(announced));
-                routes.into_iter().map(|route| rule::exempt(route, site)).collect()
+                let routes = cors::preflights(cors, requested.matched, &rule::name(requested));
+                routes.into_iter().map(|route| rule::exempt(route, context)).collect()
             }
-            None => plain(earlier, announced, later, site),
+            None => plain(earlier, requested, later, context),
         }
     });
     each.collect()
@@ -37,49 +37,51 @@ pub(super) fn routes(ordered: &[Ordered<'_>], site: &Site<'_>) -> Vec<Route> {
 /// overlap an affecting one.
 fn decisive(ordered: &[Ordered<'_>]) -> Vec<usize> {
     let mut decisive: Vec<(usize, &Match)> = Vec::new();
-    for (index, announced) in ordered.iter().enumerate().rev() {
-        let decides = answering(announced.rule).is_some()
-            || decisive.iter().any(|(_, later)| meet(&announced.matched.path, &later.path));
+    for (index, requested) in ordered.iter().enumerate().rev() {
+        let decides = responding_cors(requested.rule).is_some()
+            || decisive.iter().any(|(_, later)| overlaps(&requested.matched.path, &later.path));
         if decides {
-            decisive.push((index, announced.matched));
+            decisive.push((index, requested.matched));
         }
     }
     decisive.into_iter().rev().map(|(index, _)| index).collect()
 }
 
 /// A rule's CORS filter, unless the rule fails every request.
-pub(super) fn answering(rule: &Rule) -> Option<&Cors> {
+pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
     rule.cors().filter(|_| !matches!(rule.action, Action::Fail(_)))
 }
 
 /// The routes for preflights that announce a match without CORS. They are routed like ordinary OPTIONS requests.
 fn plain(
     earlier: &[Ordered<'_>],
-    announced: &Ordered<'_>,
+    requested: &Ordered<'_>,
     later: &[Ordered<'_>],
-    site: &Site<'_>,
+    context: &RuleContext<'_>,
 ) -> Vec<Route> {
-    let wanted = announced.matched;
-    let overlap = |other: &&Ordered<'_>| meet(&wanted.path, &other.matched.path);
+    let wanted = requested.matched;
+    let overlap = |other: &&Ordered<'_>| overlaps(&wanted.path, &other.matched.path);
     // Earlier matches were already tried, except those for OPTIONS alone.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
     let takes = |other: &&Ordered<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
-    let rest = std::iter::once(announced).chain(later).filter(takes);
-    let takers = earlier.chain(rest).filter(overlap);
+    let rest = std::iter::once(requested).chain(later).filter(takes);
+    let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
     for announcement in cors::announcing(wanted) {
         let mut narrow =
             |route: Route, of: Option<&Match>| routes.extend(both(route, of, wanted, &announcement));
         let mut all_are_taken = false;
-        for taker in takers.clone() {
-            rule::routes(taker, site).into_iter().for_each(|route| narrow(route, Some(taker.matched)));
-            all_are_taken = takes_all(taker.matched, wanted);
+        for candidate in candidates.clone() {
+            rule::routes(candidate, context)
+                .into_iter()
+                .for_each(|route| narrow(route, Some(candidate.matched)));
+            all_are_taken = takes_all(candidate.matched, wanted);
             if all_are_taken {
                 break;
             }
         }
         if !all_are_taken {
-            narrow(rule::not_found(site), None);
+            narrow(rule::not_found(context), None);
         }
     }
     routes
@@ -99,12 +101,12 @@ fn both(route: Route, of: Option<&Match>, wanted: &Match, announcement: &RouteMa
 }
 
 /// Whether a match accepts every request for the paths of another.
-fn takes_all(taker: &Match, wanted: &Match) -> bool {
-    taker.headers.is_empty() && taker.query.is_empty() && covers(&taker.path, &wanted.path)
+fn takes_all(candidate: &Match, wanted: &Match) -> bool {
+    candidate.headers.is_empty() && candidate.query.is_empty() && covers(&candidate.path, &wanted.path)
 }
 
 /// Whether two path matches may overlap.
-fn meet(one: &PathMatch, other: &PathMatch) -> bool {
+fn overlaps(one: &PathMatch, other: &PathMatch) -> bool {
     match (one, other) {
         // A preflight is never a gRPC call.
         (PathMatch::Call(_), _) | (_, PathMatch::Call(_)) => false,

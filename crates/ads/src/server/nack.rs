@@ -11,35 +11,35 @@ use crate::resource::Resource;
 const LISTS: [(&str, &str); 3] = [
     ("Error adding/updating cluster(s) ", ", "),
     ("Error adding/updating listener(s) ", "\n"),
-    (received::REFUSED, "\n"),
+    (received::PARTIAL_NACK_PREFIX, "\n"),
 ];
 
 /// A rejected resource.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Refusal {
+pub(crate) struct Nack {
     pub(crate) resource: Arc<Resource>,
     pub(crate) reason: RefusalReason,
     pub(crate) message: Arc<str>,
 }
 
-impl Refusal {
-    pub(crate) fn new(resource: Arc<Resource>, message: &str) -> Refusal {
+impl Nack {
+    pub(crate) fn new(resource: Arc<Resource>, message: &str) -> Nack {
         let reason = match message.contains("cannot bind") {
             true => RefusalReason::CannotBind,
             false => RefusalReason::Invalid,
         };
-        Refusal { resource, reason, message: message.into() }
+        Nack { resource, reason, message: message.into() }
     }
 }
 
 /// Whether the NACK rejects only the resources that it names, and accepts the rest of the response.
-pub(crate) fn is_of_a_part(message: &str) -> bool {
-    message.starts_with(received::REFUSED)
+pub(crate) fn is_partial(message: &str) -> bool {
+    message.starts_with(received::PARTIAL_NACK_PREFIX)
 }
 
 /// The `resources` that the message names, each with its own error. Envoy names listeners and clusters if it could
 /// parse the response. For other types, and for proto validation errors, it names none.
-pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Refusal> {
+pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Nack> {
     let list = LISTS.iter().find_map(|(start, separator)| Some((message.split_once(start)?.1, separator)));
     let Some((list, separator)) = list else {
         return Vec::new();
@@ -51,11 +51,11 @@ pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Refusal> 
     found.sort_by_key(|(start, _)| *start);
     let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
     let part = |start: usize, end: usize, name: &str| {
-        let words = list.get(start + name.len() + 2..end).unwrap_or_default();
-        words.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
+        let error_text = list.get(start + name.len() + 2..end).unwrap_or_default();
+        error_text.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
     };
-    let refusals = found.iter().zip(ends);
-    refusals.map(|((start, r), end)| Refusal::new(Arc::clone(r), &part(*start, end, &r.name))).collect()
+    let nacks = found.iter().zip(ends);
+    nacks.map(|((start, r), end)| Nack::new(Arc::clone(r), &part(*start, end, &r.name))).collect()
 }
 
 /// The offset of a name's entry in the list.
@@ -77,7 +77,7 @@ mod tests {
         Arc::new(Resource::new(name.into(), &listener, Vec::new()))
     }
 
-    fn blamed(message: &str, names: &[&str]) -> Vec<(String, RefusalReason, String)> {
+    fn parsed(message: &str, names: &[&str]) -> Vec<(String, RefusalReason, String)> {
         let resources: Vec<_> = names.iter().map(|name| resource(name)).collect();
         let named = named(message, &resources).into_iter();
         named.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
@@ -89,19 +89,19 @@ mod tests {
         let bind =
             "Error adding/updating listener(s) b: cannot bind '127.0.0.1:80': Address already in use\n";
         let said = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
-        assert_eq!(blamed(bind, &["a", "b", "b2"]), [("b".to_owned(), RefusalReason::CannotBind, said)]);
+        assert_eq!(parsed(bind, &["a", "b", "b2"]), [("b".to_owned(), RefusalReason::CannotBind, said)]);
 
         let two = "Error adding/updating listener(s) x: no filter, or b: none\ny: no address\n";
         let invalid = |name: &str, said: &str| (name.to_owned(), RefusalReason::Invalid, said.to_owned());
         let both = [invalid("x", "no filter, or b: none"), invalid("y", "no address")];
-        assert_eq!(blamed(two, &["y", "x", "z"]), both);
+        assert_eq!(parsed(two, &["y", "x", "z"]), both);
 
         let clusters = "Error adding/updating cluster(s) x: no type, y: no hosts";
-        assert_eq!(blamed(clusters, &["x", "y"]), [invalid("x", "no type"), invalid("y", "no hosts")]);
+        assert_eq!(parsed(clusters, &["x", "y"]), [invalid("x", "no type"), invalid("y", "no hosts")]);
     }
 
     #[test]
     fn a_message_without_names_finds_nothing() {
-        assert_eq!(blamed("Proto constraint validation failed (x: value is required)", &["x"]), []);
+        assert_eq!(parsed("Proto constraint validation failed (x: value is required)", &["x"]), []);
     }
 }

@@ -13,30 +13,30 @@ use crate::{cbor, names, unsupported};
 
 /// All received resources.
 #[derive(Default)]
-pub(super) struct Held {
-    pub(super) ports: Kept<(BindAddress, PortBody)>,
-    pub(super) listeners: Kept<ListenerBody>,
-    pub(super) routes: Kept<RouteBody>,
-    pub(super) rules: Kept<Arc<Rule>>,
-    pub(super) clusters: Kept<ClusterBody>,
-    pub(super) endpoints: Kept<Arc<Endpoints>>,
-    pub(super) secrets: Kept<Secret>,
+pub(super) struct ResourceStore {
+    pub(super) ports: TypeStore<(BindAddress, PortBody)>,
+    pub(super) listeners: TypeStore<ListenerBody>,
+    pub(super) routes: TypeStore<RouteBody>,
+    pub(super) rules: TypeStore<Arc<Rule>>,
+    pub(super) clusters: TypeStore<ClusterBody>,
+    pub(super) endpoints: TypeStore<Arc<Endpoints>>,
+    pub(super) secrets: TypeStore<Secret>,
 }
 
 /// The received resources of one type.
-pub(super) struct Kept<T> {
+pub(super) struct TypeStore<T> {
     /// Whether any response has arrived, even an empty one.
-    came: bool,
+    received: bool,
     entries: BTreeMap<Reference, Option<T>>,
     /// Resources that stay in use because their next version was rejected. They may refer to removed resources.
     outdated: BTreeSet<Reference>,
     /// Resources removed while an outdated one may refer to them. They are not waited for.
-    gone: BTreeSet<Reference>,
+    removed_names: BTreeSet<Reference>,
 }
 
 /// Something that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Lacking {
+pub(super) enum Missing {
     /// The first response of a type.
     Type(ResourceType),
     /// A resource that another one refers to.
@@ -45,17 +45,17 @@ pub(super) enum Lacking {
     Rule(Reference),
 }
 
-impl fmt::Display for Lacking {
+impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Lacking::Type(kind) => write!(f, "the first {}", kind.url()),
-            Lacking::Resource(kind, name) => write!(f, "{} {name}", kind.url()),
-            Lacking::Rule(route) => write!(f, "a rule of {route}"),
+            Missing::Type(kind) => write!(f, "the first {}", kind.url()),
+            Missing::Resource(kind, name) => write!(f, "{} {name}", kind.url()),
+            Missing::Rule(route) => write!(f, "a rule of {route}"),
         }
     }
 }
 
-impl Held {
+impl ResourceStore {
     pub(super) fn apply(
         &mut self,
         kind: ResourceType,
@@ -74,19 +74,19 @@ impl Held {
             ResourceType::NativeListener => self.listeners.apply(changed, removed, outdated, listener),
             ResourceType::NativePort => self.ports.apply(changed, removed, outdated, port),
             _ => {
-                let why = || format!("{} is no type of this proxy's", kind.url());
+                let why = || format!("this proxy does not use resources of type {}", kind.url());
                 return changed.into_iter().map(|one| Refused { name: one.name, why: why() }).collect();
             }
         };
         if outdated && !self.is_partly_outdated() {
-            self.forget_gone();
+            self.forget_removed();
         }
         refused
     }
 
     /// Whether any resource stays in use although its next version was rejected.
     pub(super) fn is_partly_outdated(&self) -> bool {
-        let Held { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
+        let ResourceStore { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
         !(ports.outdated.is_empty()
             && listeners.outdated.is_empty()
             && routes.outdated.is_empty()
@@ -97,43 +97,51 @@ impl Held {
     }
 
     /// Forgets removed resources, once nothing outdated can refer to them.
-    fn forget_gone(&mut self) {
-        let Held { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
-        for gone in [
-            &mut ports.gone,
-            &mut listeners.gone,
-            &mut routes.gone,
-            &mut rules.gone,
-            &mut clusters.gone,
-            &mut endpoints.gone,
-            &mut secrets.gone,
+    fn forget_removed(&mut self) {
+        let ResourceStore { ports, listeners, routes, rules, clusters, endpoints, secrets } = self;
+        for removed_names in [
+            &mut ports.removed_names,
+            &mut listeners.removed_names,
+            &mut routes.removed_names,
+            &mut rules.removed_names,
+            &mut clusters.removed_names,
+            &mut endpoints.removed_names,
+            &mut secrets.removed_names,
         ] {
-            gone.clear();
+            removed_names.clear();
         }
     }
 
     /// Fails with a type for which no response has arrived.
-    pub(super) fn came(&self) -> Result<(), Lacking> {
-        let came = [
-            (ResourceType::NativeSecret, self.secrets.came),
-            (ResourceType::NativeCluster, self.clusters.came),
-            (ResourceType::NativeEndpoints, self.endpoints.came),
-            (ResourceType::NativeRule, self.rules.came),
-            (ResourceType::NativeRoute, self.routes.came),
-            (ResourceType::NativeListener, self.listeners.came),
-            (ResourceType::NativePort, self.ports.came),
+    pub(super) fn received(&self) -> Result<(), Missing> {
+        let received = [
+            (ResourceType::NativeSecret, self.secrets.received),
+            (ResourceType::NativeCluster, self.clusters.received),
+            (ResourceType::NativeEndpoints, self.endpoints.received),
+            (ResourceType::NativeRule, self.rules.received),
+            (ResourceType::NativeRoute, self.routes.received),
+            (ResourceType::NativeListener, self.listeners.received),
+            (ResourceType::NativePort, self.ports.received),
         ];
-        came.into_iter().find(|(_, came)| !came).map_or(Ok(()), |(kind, _)| Err(Lacking::Type(kind)))
+        received
+            .into_iter()
+            .find(|(_, received)| !received)
+            .map_or(Ok(()), |(kind, _)| Err(Missing::Type(kind)))
     }
 }
 
-impl<T> Default for Kept<T> {
-    fn default() -> Kept<T> {
-        Kept { came: false, entries: BTreeMap::new(), outdated: BTreeSet::new(), gone: BTreeSet::new() }
+impl<T> Default for TypeStore<T> {
+    fn default() -> TypeStore<T> {
+        TypeStore {
+            received: false,
+            entries: BTreeMap::new(),
+            outdated: BTreeSet::new(),
+            removed_names: BTreeSet::new(),
+        }
     }
 }
 
-impl<T: PartialEq> Kept<T> {
+impl<T: PartialEq> TypeStore<T> {
     fn apply(
         &mut self,
         changed: Vec<Received>,
@@ -141,13 +149,13 @@ impl<T: PartialEq> Kept<T> {
         outdated: bool,
         read: fn(&str, &[u8]) -> Result<T, String>,
     ) -> Vec<Refused> {
-        self.came = true;
+        self.received = true;
         for name in removed {
             self.outdated.remove(&**name);
             if let Some((name, _)) = self.entries.remove_entry(&**name)
                 && outdated
             {
-                self.gone.insert(name);
+                self.removed_names.insert(name);
             }
         }
         changed.into_iter().filter_map(|received| self.take(received, read)).collect()
@@ -156,7 +164,7 @@ impl<T: PartialEq> Kept<T> {
     fn take(&mut self, received: Received, read: fn(&str, &[u8]) -> Result<T, String>) -> Option<Refused> {
         let Received { name, body, .. } = received;
         let key: Reference = name.as_str().into();
-        self.gone.remove(&key);
+        self.removed_names.remove(&key);
         let known = self.entries.entry(Arc::clone(&key)).or_default();
         match read(&name, &body) {
             Ok(read) => {
@@ -176,13 +184,13 @@ impl<T: PartialEq> Kept<T> {
     }
 }
 
-impl<T> Kept<T> {
+impl<T> TypeStore<T> {
     /// The resource with this name. `None` if it was rejected or removed, and an error if it has not arrived.
-    pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, Lacking> {
+    pub(super) fn get(&self, kind: ResourceType, name: &str) -> Result<Option<&T>, Missing> {
         match self.entries.get(name) {
             Some(entry) => Ok(entry.as_ref()),
-            None if self.gone.contains(name) => Ok(None),
-            None => Err(Lacking::Resource(kind, name.into())),
+            None if self.removed_names.contains(name) => Ok(None),
+            None => Err(Missing::Resource(kind, name.into())),
         }
     }
 
@@ -192,21 +200,22 @@ impl<T> Kept<T> {
     }
 
     /// The entries whose names have this prefix, with `None` for rejected and removed ones.
-    pub(super) fn beginning<'k>(&'k self, with: &'k str) -> impl Iterator<Item = Option<&'k T>> {
+    pub(super) fn with_prefix<'k>(&'k self, with: &'k str) -> impl Iterator<Item = Option<&'k T>> {
         let from = (Bound::Included(with), Bound::Unbounded);
         let there = self.entries.range::<str, _>(from);
         let there =
             there.take_while(move |(name, _)| name.starts_with(with)).map(|(_, entry)| entry.as_ref());
-        let gone = self.gone.range::<str, _>(from).take_while(move |name| name.starts_with(with));
-        there.chain(gone.map(|_| None))
+        let removed_names =
+            self.removed_names.range::<str, _>(from).take_while(move |name| name.starts_with(with));
+        there.chain(removed_names.map(|_| None))
     }
 }
 
 /// Checks that a decoded body matches its resource's name.
-fn named<B>(name: &str, read: B, own: impl FnOnce(&B) -> Option<Reference>) -> Result<B, String> {
+fn check_name<B>(name: &str, read: B, own: impl FnOnce(&B) -> Option<Reference>) -> Result<B, String> {
     match own(&read) {
         Some(own) if *own == *name => Ok(read),
-        _ => Err("the content is that of another name".to_owned()),
+        _ => Err("the content does not match the resource name".to_owned()),
     }
 }
 
@@ -216,29 +225,31 @@ fn secret(name: &str, body: &[u8]) -> Result<Secret, String> {
         Secret::Certificate(certificate) => names::certificate(certificate.origin()),
         Secret::Authorities(bundle) => names::authorities(bundle.origin()),
     };
-    if *own == *name { Ok(secret) } else { Err("the content is that of another name".to_owned()) }
+    if *own == *name { Ok(secret) } else { Err("the content does not match the resource name".to_owned()) }
 }
 
 fn cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {
-    named(name, cbor::read(body)?, |cluster: &ClusterBody| Some(cluster.key.to_string().into()))
+    check_name(name, cbor::read(body)?, |cluster: &ClusterBody| Some(cluster.key.to_string().into()))
 }
 
 fn endpoints(name: &str, body: &[u8]) -> Result<Arc<Endpoints>, String> {
-    named(name, cbor::read(body)?, |endpoints: &Arc<Endpoints>| Some(names::endpoints(&endpoints.key)))
+    check_name(name, cbor::read(body)?, |endpoints: &Arc<Endpoints>| Some(names::endpoints(&endpoints.key)))
 }
 
 fn rule(name: &str, body: &[u8]) -> Result<Arc<Rule>, String> {
-    let (route, _) = names::route_of(name).ok_or("a rule's name ends in its number")?;
-    named(name, unsupported::decode_rule(body)?, |rule: &Arc<Rule>| Some(names::rule(route, rule.id.index)))
+    let (route, _) = names::route_of(name).ok_or("a rule's name must end in its index")?;
+    check_name(name, unsupported::decode_rule(body)?, |rule: &Arc<Rule>| {
+        Some(names::rule(route, rule.id.index))
+    })
 }
 
 fn listener(name: &str, body: &[u8]) -> Result<ListenerBody, String> {
-    named(name, unsupported::decode_listener(body)?, |listener: &ListenerBody| {
+    check_name(name, unsupported::decode_listener(body)?, |listener: &ListenerBody| {
         Some(names::full(&listener.id()).into())
     })
 }
 
 fn port(name: &str, body: &[u8]) -> Result<(BindAddress, PortBody), String> {
-    let address = names::address_of(name).ok_or("a port's name is its address")?;
+    let address = names::address_of(name).ok_or("a port's name must be its address")?;
     Ok((address, cbor::read(body)?))
 }

@@ -6,12 +6,12 @@ use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::routes::{KnownHosts, Upstreams, UsedCluster, UsedClusters, renew, same};
+use crate::routes::{Upstreams, UsedCluster, UsedClusters, VirtualHostCache, renew, same};
 
 /// A cached listener or route table.
 #[derive(Debug)]
-pub(super) struct Made {
-    from: MadeFrom,
+pub(super) struct Cached {
+    from: Input,
     pub(super) resource: Arc<Resource>,
     /// The clusters that it uses.
     pub(super) used: UsedClusters,
@@ -20,44 +20,44 @@ pub(super) struct Made {
     /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
     /// The virtual hosts of a route table.
-    hosts: KnownHosts,
+    hosts: VirtualHostCache,
 }
 
 /// The input of a resource: its listeners, and the hostnames of the others on its port.
 #[derive(Debug)]
-pub(super) struct MadeFrom {
+pub(super) struct Input {
     pub(super) listeners: Vec<Arc<Listener>>,
     pub(super) others: Arc<[HostPattern]>,
 }
 
-impl Made {
-    /// Reuses `known` if its input is unchanged and it has no generated cluster, which would hold endpoints.
+impl Cached {
+    /// Reuses `previous` if its input is unchanged and it has no generated cluster, which would hold endpoints.
     /// Otherwise builds a new one, reusing its cached virtual hosts.
-    pub(super) fn anew(
-        known: Option<Made>,
-        from: MadeFrom,
+    pub(super) fn update(
+        previous: Option<Cached>,
+        from: Input,
         backends: &Backends<'_>,
         at: &Locality,
-        make: impl FnOnce(&MadeFrom, &Upstreams<'_>, &mut KnownHosts) -> Option<Arc<Resource>>,
-    ) -> Option<Made> {
-        let mut hosts = KnownHosts::default();
-        if let Some(mut known) = known {
-            if known.from.is(&from) && known.shared.is_empty() && renew(&mut known.used, backends) {
-                return Some(known);
+        make: impl FnOnce(&Input, &Upstreams<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
+    ) -> Option<Cached> {
+        let mut hosts = VirtualHostCache::default();
+        if let Some(mut previous) = previous {
+            if previous.from.is(&from) && previous.shared.is_empty() && renew(&mut previous.used, backends) {
+                return Some(previous);
             }
-            hosts = known.hosts;
+            hosts = previous.hosts;
         }
         let statistics = from.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams = Upstreams::of(backends, at, statistics.unwrap_or_default());
         let resource = make(&from, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
         let (used, shared) = upstreams.used();
-        Some(Made { from, resource, used, shared, validations, hosts })
+        Some(Cached { from, resource, used, shared, validations, hosts })
     }
 }
 
-impl MadeFrom {
-    fn is(&self, other: &MadeFrom) -> bool {
+impl Input {
+    fn is(&self, other: &Input) -> bool {
         let same = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
         self.listeners.len() == other.listeners.len()
             && self.listeners.iter().zip(&other.listeners).all(same)

@@ -8,58 +8,62 @@ use std::sync::Arc;
 use portcullis_ads::{Resource, ResourceType};
 use portcullis_model::{BindAddress, ClusterKey, Listener, ListenerId, Model, Origin, Port};
 
-use super::made::Made;
+use super::cached::Cached;
 use crate::body::{ListenerBody, PortBody, Reference};
 use crate::{cbor, names, unsupported};
-use route::{Carried, MadeRoute};
+use route::{AnyRoute, CachedRoute};
 
 /// The cached ports, listeners and routes.
 #[derive(Default)]
-pub(super) struct Served {
-    ports: BTreeMap<BindAddress, Made<Port, PortBody>>,
-    listeners: BTreeMap<ListenerId, Made<Listener, ListenerBody>>,
-    routes: BTreeMap<Reference, MadeRoute>,
+pub(super) struct Frontends {
+    ports: BTreeMap<BindAddress, Cached<Port, PortBody>>,
+    listeners: BTreeMap<ListenerId, Cached<Listener, ListenerBody>>,
+    routes: BTreeMap<Reference, CachedRoute>,
     /// The clusters that they use.
     clusters: BTreeSet<ClusterKey>,
 }
 
-impl Served {
+impl Frontends {
     /// Updates the cache for a model, reusing what is unchanged.
-    pub(super) fn renewed(mut self, model: &Model) -> Served {
+    pub(super) fn update(mut self, model: &Model) -> Frontends {
         let mut listeners = BTreeMap::new();
         for listener in model.ports.values().flat_map(|port| &port.listeners) {
             if !listeners.contains_key(&listener.id) {
-                let known = self.listeners.remove(&listener.id);
+                let previous = self.listeners.remove(&listener.id);
                 let encode = |body: &ListenerBody| encoded(listener, body);
-                let made = Made::anew(known, listener, || ListenerBody::of(listener), encode);
-                listeners.insert(listener.id.clone(), made);
+                let cached = Cached::update(previous, listener, || ListenerBody::of(listener), encode);
+                listeners.insert(listener.id.clone(), cached);
             }
         }
         let ports = model.ports.iter().map(|(address, port)| {
-            let made =
-                Made::anew(self.ports.remove(address), port, || port_body(port), |b| bound(address, port, b));
-            (*address, made)
+            let cached = Cached::update(
+                self.ports.remove(address),
+                port,
+                || port_body(port),
+                |b| encode_port(address, port, b),
+            );
+            (*address, cached)
         });
         let ports = ports.collect();
         let routes = routes(&listeners, self.routes);
-        let asked = listeners.values().map(|made| &made.source).flat_map(|listener| {
+        let of_listeners = listeners.values().map(|cached| &cached.source).flat_map(|listener| {
             listener.filters.clusters().chain(listener.tuning.collectors(&listener.access_logs))
         });
-        let clusters = routes.values().flat_map(MadeRoute::clusters).chain(asked).cloned().collect();
-        Served { ports, listeners, routes, clusters }
+        let clusters = routes.values().flat_map(CachedRoute::clusters).chain(of_listeners).cloned().collect();
+        Frontends { ports, listeners, routes, clusters }
     }
 
     pub(super) fn resources(&self) -> [(ResourceType, Vec<Arc<Resource>>); 4] {
         [
-            (ResourceType::NativeRule, self.routes.values().flat_map(MadeRoute::rules).collect()),
-            (ResourceType::NativeRoute, self.routes.values().map(MadeRoute::resource).collect()),
-            (ResourceType::NativeListener, self.listeners.values().map(Made::resource).collect()),
-            (ResourceType::NativePort, self.ports.values().map(Made::resource).collect()),
+            (ResourceType::NativeRule, self.routes.values().flat_map(CachedRoute::rules).collect()),
+            (ResourceType::NativeRoute, self.routes.values().map(CachedRoute::resource).collect()),
+            (ResourceType::NativeListener, self.listeners.values().map(Cached::resource).collect()),
+            (ResourceType::NativePort, self.ports.values().map(Cached::resource).collect()),
         ]
     }
 
     pub(super) fn listeners(&self) -> impl Iterator<Item = &Listener> {
-        self.listeners.values().map(|made| &*made.source)
+        self.listeners.values().map(|cached| &*cached.source)
     }
 
     pub(super) fn clusters(&self) -> &BTreeSet<ClusterKey> {
@@ -71,7 +75,7 @@ fn port_body(port: &Port) -> PortBody {
     PortBody { listeners: port.listeners.iter().map(|listener| names::full(&listener.id).into()).collect() }
 }
 
-fn bound(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resource> {
+fn encode_port(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resource> {
     let owners: BTreeSet<Origin> = port.listeners.iter().map(|listener| listener.id.owner.clone()).collect();
     cbor::resource(ResourceType::NativePort, names::listener(address), body, owners.into_iter().collect())
 }
@@ -88,26 +92,29 @@ fn encoded(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
 /// The routes of these listeners. One object may have several variants, because a backend that one Gateway must not
 /// reach fails only on its listeners. Most have one, which all listeners share.
 fn routes(
-    listeners: &BTreeMap<ListenerId, Made<Listener, ListenerBody>>,
-    mut known: BTreeMap<Reference, MadeRoute>,
-) -> BTreeMap<Reference, MadeRoute> {
-    let mut forms: HashMap<Origin, Vec<(Carried, Vec<Reference>)>> = HashMap::new();
+    listeners: &BTreeMap<ListenerId, Cached<Listener, ListenerBody>>,
+    mut previous: BTreeMap<Reference, CachedRoute>,
+) -> BTreeMap<Reference, CachedRoute> {
+    let mut variants: HashMap<Origin, Vec<(AnyRoute, Vec<Reference>)>> = HashMap::new();
     for listener in listeners.values() {
-        for carried in Carried::by(&listener.source) {
-            let forms = forms.entry(carried.origin().clone()).or_default();
+        for any_route in AnyRoute::by(&listener.source) {
+            let variants = variants.entry(any_route.origin().clone()).or_default();
             let name = Arc::clone(listener.name());
-            match forms.iter_mut().find(|(form, _)| *form == carried) {
+            match variants.iter_mut().find(|(variant, _)| *variant == any_route) {
                 Some((_, listeners)) => listeners.push(name),
-                None => forms.push((carried, vec![name])),
+                None => variants.push((any_route, vec![name])),
             }
         }
     }
-    let mut made = BTreeMap::new();
-    for (origin, forms) in forms {
-        for (number, (carried, listeners)) in forms.into_iter().enumerate() {
+    let mut cached = BTreeMap::new();
+    for (origin, variants) in variants {
+        for (number, (any_route, listeners)) in variants.into_iter().enumerate() {
             let name = names::route(&origin, number);
-            made.insert(Arc::clone(&name), MadeRoute::anew(known.remove(&name), &name, carried, listeners));
+            cached.insert(
+                Arc::clone(&name),
+                CachedRoute::update(previous.remove(&name), &name, any_route, listeners),
+            );
         }
     }
-    made
+    cached
 }

@@ -7,14 +7,14 @@ use super::*;
 
 /// The first port's connection manager, the clusters and the virtual hosts as JSON, for a model with these
 /// settings.
-fn shown(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
+fn as_json(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
     let mut model = model();
     let tuned = Listener { tuning: Arc::new(tuning), ..Listener::clone(&listener(1, "/a")) };
     model.ports = [(address(1), Port { listeners: vec![Arc::new(tuned)].into() }.into())].into();
     let snapshot = translator.update(&Arc::new(model)).clone();
     let first = |kind| {
-        let shown = snapshot.of(kind).map(|resource| resource.json().expect("it can be shown"));
-        shown.collect::<Value>()
+        let as_json = snapshot.of(kind).map(|resource| resource.json().expect("convert to JSON"));
+        as_json.collect::<Value>()
     };
     [
         first(ResourceType::Listener)[0]["filter_chains"][0]["filters"][0]["typed_config"].clone(),
@@ -24,17 +24,17 @@ fn shown(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
 }
 
 fn tracing() -> Tracing {
-    let format = |text: &str| portcullis_model::FormatString::new(text).expect("it is one");
+    let format = |text: &str| portcullis_model::FormatString::new(text).expect("a valid value");
     Tracing {
         collector: cluster(5),
         tracer: Tracer::OpenTelemetry {
-            headers: vec![(portcullis_model::HeaderName::new("x-key").expect("it is one"), "k".into())],
+            headers: vec![(portcullis_model::HeaderName::new("x-key").expect("a valid value"), "k".into())],
             attributes: [("b".into(), "2".into()), ("a".into(), "1".into())].into(),
             sampler: Share::new(1, 8).map(|share| Sampler::ByParent(Box::new(Sampler::ByTraceId(share)))),
         },
         service_name: "shop".into(),
         client_share: Share::NONE,
-        random_share: Share::new(1, 4).expect("it is one"),
+        random_share: Share::new(1, 4).expect("a valid value"),
         overall_share: Share::ALL,
         tags: [("path".into(), Tag::Formatted(format("%REQ(:PATH)%")))].into(),
         span_names: Some(SpanNames { request: format("served"), attempt: format("tried") }),
@@ -46,7 +46,7 @@ fn tracing() -> Tracing {
 fn traces_go_to_a_cluster() {
     let mut translator = Translator::new(Settings::default());
     let tuning = Tuning { tracing: Some(tracing()), ..Tuning::default() };
-    let [manager, clusters, _] = shown(&mut translator, tuning);
+    let [manager, clusters, _] = as_json(&mut translator, tuning);
     let name = "http1:Service/default/Service-5:80";
     let percent = |value: f64| json!({ "value": value });
     let traced = &manager["tracing"];
@@ -74,7 +74,7 @@ fn traces_go_to_a_cluster() {
     let is_there =
         |clusters: &Value| clusters.as_array().is_some_and(|all| all.iter().any(|one| one["name"] == name));
     assert!(is_there(&clusters));
-    let [manager, clusters, _] = shown(&mut translator, Tuning::default());
+    let [manager, clusters, _] = as_json(&mut translator, Tuning::default());
     assert_eq!(manager.get("tracing"), None);
     assert!(!is_there(&clusters));
 }
@@ -88,10 +88,10 @@ fn statistics_are_configured_on_clusters_and_virtual_hosts() {
             clusters.as_array().and_then(|all| all.iter().find(|one| one["name"] != names::NO_ENDPOINTS));
         cluster.and_then(|one| one.get("track_cluster_stats").cloned())
     };
-    let [_, clusters, hosts] = shown(&mut translator, Tuning::default());
+    let [_, clusters, hosts] = as_json(&mut translator, Tuning::default());
     assert_eq!((counted(&clusters), hosts[0].get("virtual_clusters")), (None, None));
     let statistics = Statistics { hosts: true, endpoints: true, sizes: true, calls: true };
-    let [manager, clusters, hosts] = shown(&mut translator, Tuning { statistics, ..Tuning::default() });
+    let [manager, clusters, hosts] = as_json(&mut translator, Tuning { statistics, ..Tuning::default() });
     let all = json!({ "per_endpoint_stats": true, "request_response_sizes": true });
     assert_eq!(counted(&clusters), Some(all));
     assert_eq!(hosts[0]["virtual_clusters"][0]["name"], hosts[0]["name"]);

@@ -10,7 +10,7 @@ use portcullis_model::{
 };
 use portcullis_wire::{Assembly, NativeTranslator};
 
-use super::models::{all, assembly, example, examples, is_whole, led_to, written};
+use super::models::{all, assembly, encoded, example, examples, is_complete, used_clusters};
 
 /// The private keys of all certificates, by source object.
 fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
@@ -25,15 +25,15 @@ fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
 fn every_example_round_trips() {
     let mut with_keys = 0;
     for (name, model) in examples() {
-        let mut assembly = assembly(&written(&model));
-        let came = assembly.model().unwrap_or_else(|| panic!("{name} lacks {:?}", assembly.awaits()));
-        assert_eq!(came.ports, model.ports, "{name}");
-        assert!(is_whole(&came), "{name}");
-        for key in led_to(&model) {
-            assert_eq!(came.clusters.get(key), model.clusters.get(key), "{name}");
-            assert_eq!(came.endpoints.get(&key.endpoints), model.endpoints.get(&key.endpoints), "{name}");
+        let mut assembly = assembly(&encoded(&model));
+        let received = assembly.model().unwrap_or_else(|| panic!("{name} lacks {:?}", assembly.awaits()));
+        assert_eq!(received.ports, model.ports, "{name}");
+        assert!(is_complete(&received), "{name}");
+        for key in used_clusters(&model) {
+            assert_eq!(received.clusters.get(key), model.clusters.get(key), "{name}");
+            assert_eq!(received.endpoints.get(&key.endpoints), model.endpoints.get(&key.endpoints), "{name}");
         }
-        assert_eq!(keys(&came), keys(&model), "{name}");
+        assert_eq!(keys(&received), keys(&model), "{name}");
         with_keys += keys(&model).len();
     }
     assert!(with_keys > 0, "no example has a certificate");
@@ -43,9 +43,9 @@ fn every_example_round_trips() {
 #[test]
 fn a_decoded_model_encodes_to_the_same_resources() {
     for (name, model) in examples() {
-        let sent = written(&model);
-        let came = assembly(&sent).model().unwrap();
-        assert_eq!(written(&came), sent, "{name}");
+        let sent = encoded(&model);
+        let received = assembly(&sent).model().unwrap();
+        assert_eq!(encoded(&received), sent, "{name}");
     }
 }
 
@@ -55,7 +55,7 @@ fn private_keys_appear_only_in_secrets() {
     let contains = |body: &[u8], part: &[u8]| body.windows(part.len()).any(|window| window == part);
     let mut found = 0;
     for (name, model) in examples() {
-        for (kind, resource) in written(&model) {
+        for (kind, resource) in encoded(&model) {
             for key in keys(&model).values() {
                 let holds = contains(&resource.body, key);
                 assert!(!holds || kind == ResourceType::NativeSecret, "{name}: {}", resource.name);
@@ -136,11 +136,11 @@ fn change_a_rule(model: &mut Model) -> String {
 #[test]
 fn a_traffic_policy_arrives_unchanged() {
     let mut model = Model::clone(&example("quickstart"));
-    let key = led_to(&model)[0].clone();
+    let key = used_clusters(&model)[0].clone();
     let load_balancer = LoadBalancer::ConsistentHash(HashKey::Header(HeaderName::new("x-user").unwrap()));
     let policy = TrafficPolicy { connect_timeout: Some(Duration::from_millis(250)), load_balancer };
     let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy });
     Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::clone(&cluster));
-    let received = assembly(&written(&Arc::new(model))).model().unwrap();
+    let received = assembly(&encoded(&Arc::new(model))).model().unwrap();
     assert_eq!(received.clusters.get(&key), Some(&cluster));
 }

@@ -16,7 +16,7 @@ use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
 pub(super) const POISON: u8 = 9;
 
 /// The flavour of each resource that exists.
-pub(super) type World = BTreeMap<(ResourceType, &'static str), u8>;
+pub(super) type Resources = BTreeMap<(ResourceType, &'static str), u8>;
 
 /// A resource whose version depends on its flavour.
 pub(super) fn resource(kind: ResourceType, name: &str, flavour: u8) -> Arc<Resource> {
@@ -56,9 +56,9 @@ pub(super) fn version(kind: ResourceType, name: &str, flavour: u8) -> String {
 }
 
 /// The snapshot of a world.
-pub(super) fn snapshot(world: &World) -> Arc<Snapshot> {
+pub(super) fn snapshot(resources: &Resources) -> Arc<Snapshot> {
     let mut maps: BTreeMap<ResourceType, ResourceMap> = BTreeMap::new();
-    for ((kind, name), flavour) in world {
+    for ((kind, name), flavour) in resources {
         maps.entry(*kind).or_default().insert((*name).into(), resource(*kind, name, *flavour));
     }
     let mut snapshot = Snapshot::default();

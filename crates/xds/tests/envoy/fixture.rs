@@ -16,12 +16,12 @@ use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
-use crate::resources::Draft;
+use crate::resources::SnapshotBuilder;
 
 /// Longer than any successful operation takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(crate) struct Rig {
+pub(crate) struct Fixture {
     pub(crate) server: Server,
     pub(crate) envoy: Envoy,
     events: UnboundedReceiver<Event>,
@@ -29,16 +29,16 @@ pub(crate) struct Rig {
     translator: Translator,
 }
 
-impl Rig {
+impl Fixture {
     /// `None` if Envoy is unavailable and the test may be skipped.
-    pub(crate) async fn start() -> Option<Rig> {
+    pub(crate) async fn start() -> Option<Fixture> {
         let program = portcullis_envoy::for_test()?;
         let folder = tempfile::tempdir().unwrap();
         let (server, events) = serve(socket(&folder));
         let mut options = Options::new("test", "tests", socket(&folder));
         options.concurrency = NonZeroU32::new(2);
         let envoy = Envoy::start(&program, options).await.unwrap();
-        Some(Rig { server, envoy, events, folder, translator: Translator::new(Settings::default()) })
+        Some(Fixture { server, envoy, events, folder, translator: Translator::new(Settings::default()) })
     }
 
     /// Replaces a closed server with a new one.
@@ -47,8 +47,8 @@ impl Rig {
         (self.server, self.events) = serve(socket(&self.folder));
     }
 
-    pub(crate) fn publish(&self, draft: &Draft) -> Generation {
-        self.server.publish(Audience::Everyone, Arc::new(draft.snapshot()))
+    pub(crate) fn publish(&self, snapshot: &SnapshotBuilder) -> Generation {
+        self.server.publish(Audience::Everyone, Arc::new(snapshot.build()))
     }
 
     /// Translates a model, publishes it, and waits until Envoy has accepted all of it.
@@ -64,8 +64,8 @@ impl Rig {
     }
 
     pub(crate) async fn event(&mut self) -> Event {
-        let event = timeout(PATIENCE, self.events.recv()).await;
-        event.expect("nothing happens any more").expect("the server is there")
+        let event = timeout(TIMEOUT, self.events.recv()).await;
+        event.expect("timed out waiting for an event").expect("the server is there")
     }
 
     /// Waits until a generation has settled, and returns the earlier events.
@@ -78,7 +78,7 @@ impl Rig {
             }
         }
         // Envoy acknowledges its first configuration before its workers listen.
-        timeout(PATIENCE, self.envoy.ready()).await.expect("Envoy gets ready").unwrap();
+        timeout(TIMEOUT, self.envoy.ready()).await.expect("Envoy gets ready").unwrap();
         before
     }
 }
@@ -101,25 +101,25 @@ pub(crate) struct Backend {
 }
 
 impl Backend {
-    pub(crate) async fn start(answer: &'static str) -> Backend {
+    pub(crate) async fn start(response: &'static str) -> Backend {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer_all(stream, answer));
+                tokio::spawn(respond_to_all(stream, response));
             }
         });
         Backend { port }
     }
 }
 
-async fn answer_all(mut stream: TcpStream, answer: &'static str) {
+async fn respond_to_all(mut stream: TcpStream, response: &'static str) {
     let mut head = Vec::new();
     while stream.read_buf(&mut head).await.is_ok_and(|read| read > 0) {
         if head.ends_with(b"\r\n\r\n") {
             head.clear();
-            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{answer}", answer.len());
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{response}", response.len());
+            let _ = stream.write_all(response.as_bytes()).await;
         }
     }
 }
@@ -128,9 +128,9 @@ async fn answer_all(mut stream: TcpStream, answer: &'static str) {
 pub(crate) async fn get(port: u16) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     stream.write_all(b"GET / HTTP/1.1\r\nhost: example.com\r\nconnection: close\r\n\r\n").await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     match head.starts_with("HTTP/1.1 200") {
         true => body.to_owned(),
         false => head.lines().next().unwrap_or_default().to_owned(),

@@ -4,65 +4,65 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::event::Node;
-use super::session::Refused;
+use super::session::RejectedState;
 use crate::limits;
 use crate::recovery::DroppedRulesReport;
 
 /// The NACKs of disconnected Envoys, and the dropped rules of each group.
 #[derive(Default)]
-pub(crate) struct Memory {
-    nodes: Mutex<HashMap<Arc<Node>, Refused>>,
-    kindred: Mutex<HashMap<Kindred, HashMap<Arc<str>, DroppedRulesReport>>>,
+pub(crate) struct NackHistory {
+    nodes: Mutex<HashMap<Arc<Node>, RejectedState>>,
+    group: Mutex<HashMap<ProxyGroup, HashMap<Arc<str>, DroppedRulesReport>>>,
 }
 
 /// Envoys that probably reject the same things: those with equal `node.cluster` and version.
-type Kindred = (Arc<str>, Arc<str>);
+type ProxyGroup = (Arc<str>, Arc<str>);
 
-impl Memory {
+impl NackHistory {
     /// What a node rejected on its last stream; another Envoy version may accept it. A new node starts without the
     /// rules that its group rejected, and tries them once it is serving.
-    pub(crate) fn recall(&self, node: &Node) -> Refused {
-        if let Some(refused) = lock(&self.nodes).remove(node) {
-            return refused;
+    pub(crate) fn recall(&self, node: &Node) -> RejectedState {
+        if let Some(rejected) = lock(&self.nodes).remove(node) {
+            return rejected;
         }
-        let known = lock(&self.kindred).get(&kindred(node)).cloned().unwrap_or_default();
+        let known = lock(&self.group).get(&group(node)).cloned().unwrap_or_default();
         let tables = known.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
-        Refused { tables: tables.collect(), ..Refused::default() }
+        RejectedState { tables: tables.collect(), ..RejectedState::default() }
     }
 
     /// Stores what a node rejected.
-    pub(crate) fn keep(&self, node: &Arc<Node>, refused: Refused) {
-        if refused.quarantined.is_empty() && refused.tables.is_empty() {
+    pub(crate) fn keep(&self, node: &Arc<Node>, rejected: RejectedState) {
+        if rejected.quarantined.is_empty() && rejected.tables.is_empty() {
             return;
         }
         let mut nodes = lock(&self.nodes);
         make_room(&mut nodes);
-        nodes.insert(Arc::clone(node), refused);
+        nodes.insert(Arc::clone(node), rejected);
     }
 
     /// Records a table's dropped rules for the node's group.
     pub(crate) fn share(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
-        let mut known = lock(&self.kindred);
+        let mut known = lock(&self.group);
         if dropped.rules.is_empty() {
-            if let Some(tables) = known.get_mut(&kindred(node)) {
+            if let Some(tables) = known.get_mut(&group(node)) {
                 tables.remove(table);
             }
             return;
         }
         make_room(&mut known);
-        let tables = known.entry(kindred(node)).or_default();
+        let tables = known.entry(group(node)).or_default();
         make_room(tables);
         tables.insert(Arc::clone(table), dropped.clone());
     }
 }
 
-fn kindred(node: &Node) -> Kindred {
+fn group(node: &Node) -> ProxyGroup {
     (Arc::clone(&node.cluster), Arc::clone(&node.version))
 }
 
 /// Bounds a map by clearing it. At worst, something is rejected once more.
 fn make_room<K, V>(map: &mut HashMap<K, V>) {
-    if map.len() >= limits::REMEMBERED {
+    if map.len() >= limits::MAX_NACK_HISTORY {
         map.clear();
     }
 }

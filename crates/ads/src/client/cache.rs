@@ -24,13 +24,13 @@ pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
     /// It is not a cache file of this format.
-    #[error("it is of another form")]
+    #[error("unknown file format")]
     Form,
     /// It is truncated or fails its checksum.
-    #[error("it is damaged")]
+    #[error("the file is corrupt")]
     Damaged,
     /// It belongs to another fleet.
-    #[error("it is of another fleet")]
+    #[error("the file belongs to another fleet")]
     OtherFleet,
 }
 

@@ -17,19 +17,19 @@ thread_local! {
 
 /// The virtual hosts of a table, by listener and first hostname.
 #[derive(Debug, Default)]
-pub(crate) struct KnownHosts(HashMap<ListenerId, OfListener>);
+pub(crate) struct VirtualHostCache(HashMap<ListenerId, ListenerHosts>);
 
 /// The virtual hosts of a listener.
 #[derive(Debug)]
-struct OfListener {
+struct ListenerHosts {
     /// The listener's settings that all its virtual hosts depend on.
     bare: Listener,
-    hosts: HashMap<HostPattern, KnownHost>,
+    hosts: HashMap<HostPattern, CachedHost>,
 }
 
 /// An encoded virtual host, and its inputs other than the listener.
 #[derive(Debug)]
-struct KnownHost {
+struct CachedHost {
     hostnames: Vec<HostPattern>,
     is_list: bool,
     /// Its routes, in matching order.
@@ -39,22 +39,22 @@ struct KnownHost {
 }
 
 /// Rebuilds the virtual hosts of one listener. Those that are not requested are evicted.
-pub(super) struct Renewal<'k> {
-    hosts: &'k mut HashMap<HostPattern, KnownHost>,
-    before: HashMap<HostPattern, KnownHost>,
+pub(super) struct CacheUpdate<'k> {
+    hosts: &'k mut HashMap<HostPattern, CachedHost>,
+    before: HashMap<HostPattern, CachedHost>,
 }
 
-impl KnownHosts {
+impl VirtualHostCache {
     /// Starts rebuilding a listener. Its cached virtual hosts are kept if only its routes changed.
-    pub(super) fn renew(&mut self, listener: &Listener) -> Renewal<'_> {
+    pub(super) fn renew(&mut self, listener: &Listener) -> CacheUpdate<'_> {
         let bare = bare(listener);
-        let empty = || OfListener { bare: bare.clone(), hosts: HashMap::new() };
+        let empty = || ListenerHosts { bare: bare.clone(), hosts: HashMap::new() };
         let known = self.0.entry(listener.id.clone()).or_insert_with(empty);
         let before = std::mem::take(&mut known.hosts);
         let before = if known.bare == bare { before } else { HashMap::new() };
         known.bare = bare;
         known.hosts.reserve(before.len());
-        Renewal { hosts: &mut known.hosts, before }
+        CacheUpdate { hosts: &mut known.hosts, before }
     }
 
     /// Evicts the virtual hosts of all other listeners.
@@ -64,7 +64,7 @@ impl KnownHosts {
     }
 }
 
-impl Renewal<'_> {
+impl CacheUpdate<'_> {
     /// The virtual host of the group whose first hostname is `pattern`, from the cache or from `make`.
     pub(super) fn host(
         &mut self,
@@ -77,20 +77,20 @@ impl Renewal<'_> {
         if let Some(mut known) = known
             && renew(&mut known.used, upstreams.backends)
         {
-            upstreams.note(&known.used, Vec::new());
+            upstreams.record(&known.used, Vec::new());
             let encoded = known.encoded.clone();
             self.hosts.insert(pattern.clone(), known);
             return encoded;
         }
         #[cfg(test)]
         HOSTS.with(|count| count.set(count.get() + 1));
-        let own = upstreams.anew();
+        let own = upstreams.empty_copy();
         let encoded = make(&own);
-        let lacks = own.lacks();
+        let has_missing = own.has_missing();
         let (used, shared) = own.used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
-        if !lacks && shared.is_empty() {
-            let made = KnownHost {
+        if !has_missing && shared.is_empty() {
+            let made = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
                 is_list: group.is_list,
                 routes: routes(group).cloned().collect(),
@@ -99,7 +99,7 @@ impl Renewal<'_> {
             };
             self.hosts.insert(pattern.clone(), made);
         }
-        upstreams.note(&used, shared);
+        upstreams.record(&used, shared);
         encoded
     }
 }
@@ -119,7 +119,7 @@ fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> 
     group.routes.iter().flat_map(|host| host.routes())
 }
 
-impl KnownHost {
+impl CachedHost {
     fn is_of(&self, group: &HostGroup<'_>) -> bool {
         self.is_list == group.is_list
             && self.hostnames.iter().eq(group.hostnames.iter().copied())

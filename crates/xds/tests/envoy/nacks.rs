@@ -8,18 +8,18 @@ use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
 use portcullis_ads::{Event, RefusalReason, ResourceType};
 
-use crate::resources::{Draft, cluster, endpoints, free_port, listener, routes};
-use crate::rig::{self, Backend, Rig};
+use crate::fixture::{self, Backend, Fixture};
+use crate::resources::{SnapshotBuilder, cluster, endpoints, free_port, listener, routes};
 
 /// The type, name, reason and error message of each rejection.
-fn refused(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String)> {
-    let refusal = |event: &Event| match event {
+fn rejected(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String)> {
+    let rejection = |event: &Event| match event {
         Event::Refused { kind, resource, reason, message, .. } => {
             Some((*kind, resource.name.to_string(), *reason, message.to_string()))
         }
         _ => None,
     };
-    events.iter().filter_map(refusal).collect()
+    events.iter().filter_map(rejection).collect()
 }
 
 /// One of six listeners has no filter chain: Envoy names it, and the other five serve.
@@ -27,26 +27,27 @@ fn refused(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String
 async fn an_invalid_listener_is_rejected_alone() {
     let backend = Backend::start("one").await;
     let ports: Vec<u16> = std::iter::repeat_with(free_port).take(6).collect();
-    let Some(mut rig) = Rig::start().await else { return };
-    let mut draft = Draft::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut snapshot =
+        SnapshotBuilder::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
     for (n, port) in ports.iter().enumerate() {
-        draft = draft.listener(&format!("web{n}"), *port, "routes");
+        snapshot = snapshot.listener(&format!("web{n}"), *port, "routes");
     }
     let poisoned = Listener { filter_chains: Vec::new(), ..listener("web3", ports[3], "routes") };
-    let generation = rig.publish(&draft.clone().put(ResourceType::Listener, "web3", &poisoned));
-    let events = rig.settled(generation).await;
-    let [(ResourceType::Listener, name, RefusalReason::Invalid, message)] = &refused(&events)[..] else {
+    let generation = fixture.publish(&snapshot.clone().put(ResourceType::Listener, "web3", &poisoned));
+    let events = fixture.settled(generation).await;
+    let [(ResourceType::Listener, name, RefusalReason::Invalid, message)] = &rejected(&events)[..] else {
         panic!("{events:?}")
     };
     assert_eq!(name, "web3");
     assert!(message.contains("no filter chains specified"), "{message}");
     for n in [0, 1, 2, 4, 5] {
-        assert_eq!(rig::get(ports[n]).await, "one");
+        assert_eq!(fixture::get(ports[n]).await, "one");
     }
 
-    let generation = rig.publish(&draft);
-    rig.settled(generation).await;
-    assert_eq!(rig::get(ports[3]).await, "one", "it is tried again when it changes");
+    let generation = fixture.publish(&snapshot);
+    fixture.settled(generation).await;
+    assert_eq!(fixture::get(ports[3]).await, "one", "it is tried again when it changes");
 }
 
 /// Envoy reports that it cannot bind the port, and binds it once it is free.
@@ -56,19 +57,21 @@ async fn a_port_in_use_is_reported_and_retried() {
     let holder = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = holder.local_addr().unwrap().port();
     let free = free_port();
-    let Some(mut rig) = Rig::start().await else { return };
-    let draft = Draft::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
-    let generation = rig.publish(&draft.listener("taken", taken, "routes").listener("free", free, "routes"));
-    let events = rig.settled(generation).await;
-    let [(ResourceType::Listener, name, RefusalReason::CannotBind, message)] = &refused(&events)[..] else {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let snapshot =
+        SnapshotBuilder::default().routes("routes", "app").cluster("app").endpoints("app", &[backend.port]);
+    let generation =
+        fixture.publish(&snapshot.listener("taken", taken, "routes").listener("free", free, "routes"));
+    let events = fixture.settled(generation).await;
+    let [(ResourceType::Listener, name, RefusalReason::CannotBind, message)] = &rejected(&events)[..] else {
         panic!("{events:?}")
     };
     assert_eq!((name.as_str(), message.contains("Address already in use")), ("taken", true), "{message}");
-    assert_eq!(rig::get(free).await, "one");
+    assert_eq!(fixture::get(free).await, "one");
 
     drop(holder);
     loop {
-        match rig.event().await {
+        match fixture.event().await {
             Event::Applied { kind: ResourceType::Listener, resources, .. } => {
                 assert_eq!(&*resources[0].name, "taken");
                 break;
@@ -77,7 +80,7 @@ async fn a_port_in_use_is_reported_and_retried() {
             event => panic!("{event:?}"),
         }
     }
-    assert_eq!(rig::get(taken).await, "one");
+    assert_eq!(fixture::get(taken).await, "one");
 }
 
 /// Envoy does not name a cluster that fails proto validation. The others are accepted, and the last good version of
@@ -86,24 +89,24 @@ async fn a_port_in_use_is_reported_and_retried() {
 async fn a_nack_without_names_is_bisected() {
     let backend = Backend::start("one").await;
     let port = free_port();
-    let Some(mut rig) = Rig::start().await else { return };
+    let Some(mut fixture) = Fixture::start().await else { return };
     let names: Vec<String> = (0..9).map(|n| format!("app{n}")).collect();
-    let mut draft = Draft::default().listener("web", port, "routes").routes("routes", "app4");
+    let mut snapshot = SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app4");
     for name in &names {
-        draft = draft.cluster(name).endpoints(name, &[backend.port]);
+        snapshot = snapshot.cluster(name).endpoints(name, &[backend.port]);
     }
-    let generation = rig.publish(&draft);
-    rig.settled(generation).await;
+    let generation = fixture.publish(&snapshot);
+    fixture.settled(generation).await;
 
     for name in &names {
         let changed = Cluster { alt_stat_name: format!("changed_{name}"), ..cluster(name, name) };
-        draft = draft.put(ResourceType::Cluster, name, &changed);
+        snapshot = snapshot.put(ResourceType::Cluster, name, &changed);
     }
     let mut poisoned = cluster("app4", "app4");
     poisoned.connect_timeout = Some(Default::default()); // must be greater than zero
-    let generation = rig.publish(&draft.put(ResourceType::Cluster, "app4", &poisoned));
-    let events = rig.settled(generation).await;
-    let found: Vec<_> = refused(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();
+    let generation = fixture.publish(&snapshot.put(ResourceType::Cluster, "app4", &poisoned));
+    let events = fixture.settled(generation).await;
+    let found: Vec<_> = rejected(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();
     assert_eq!(found, [(ResourceType::Cluster, "app4".to_owned())], "{events:?}");
     let applied: usize = events
         .iter()
@@ -113,25 +116,25 @@ async fn a_nack_without_names_is_bisected() {
         })
         .sum();
     assert_eq!(applied, 8);
-    assert_eq!(rig::get(port).await, "one");
+    assert_eq!(fixture::get(port).await, "one");
 }
 
 /// Envoy would keep the previous cluster, and send plaintext to a backend that requires TLS.
 #[tokio::test]
 async fn a_rejected_cluster_that_adds_tls_is_removed() {
     let (backend, port) = (Backend::start("one").await, free_port());
-    let Some(mut rig) = Rig::start().await else { return };
-    let draft = Draft::default().listener("web", port, "routes").routes("routes", "app");
-    let draft = draft.cluster("app").endpoints("app", &[backend.port]);
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let snapshot = SnapshotBuilder::default().listener("web", port, "routes").routes("routes", "app");
+    let snapshot = snapshot.cluster("app").endpoints("app", &[backend.port]);
     let unknown = TransportSocket { name: "unknown".to_owned(), ..TransportSocket::default() };
     let with_tls = Cluster { transport_socket: Some(unknown), ..cluster("app", "app") };
-    let rejected = draft.clone().put(ResourceType::Cluster, "app", &with_tls);
-    for (draft, expected) in
-        [(&draft, "one"), (&rejected, "HTTP/1.1 503 Service Unavailable"), (&draft, "one")]
+    let rejected = snapshot.clone().put(ResourceType::Cluster, "app", &with_tls);
+    for (snapshot, expected) in
+        [(&snapshot, "one"), (&rejected, "HTTP/1.1 503 Service Unavailable"), (&snapshot, "one")]
     {
-        let generation = rig.publish(draft);
-        rig.settled(generation).await;
-        assert_eq!(rig::get(port).await, expected);
+        let generation = fixture.publish(snapshot);
+        fixture.settled(generation).await;
+        assert_eq!(fixture::get(port).await, expected);
     }
 }
 
@@ -139,29 +142,30 @@ async fn a_rejected_cluster_that_adds_tls_is_removed() {
 async fn invalid_routes_and_endpoints_keep_their_last_good_version() {
     let backend = Backend::start("one").await;
     let ports = [free_port(), free_port()];
-    let Some(mut rig) = Rig::start().await else { return };
-    let mut draft = Draft::default().cluster("app").endpoints("app", &[backend.port]);
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let mut snapshot = SnapshotBuilder::default().cluster("app").endpoints("app", &[backend.port]);
     for (port, name) in ports.iter().zip(["a", "b"]) {
-        draft = draft.listener(name, *port, name).routes(name, "app");
+        snapshot = snapshot.listener(name, *port, name).routes(name, "app");
     }
-    let generation = rig.publish(&draft);
-    rig.settled(generation).await;
+    let generation = fixture.publish(&snapshot);
+    fixture.settled(generation).await;
 
     let mut twice: RouteConfiguration = routes("a", "app");
     twice.virtual_hosts.push(twice.virtual_hosts[0].clone());
     let mut nowhere = endpoints("app", &[backend.port]);
     nowhere.cluster_name = String::new();
-    let draft = draft.put(ResourceType::Routes, "a", &twice).put(ResourceType::Endpoints, "app", &nowhere);
-    let generation = rig.publish(&draft);
-    let events = rig.settled(generation).await;
-    let mut found: Vec<_> = refused(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();
+    let snapshot =
+        snapshot.put(ResourceType::Routes, "a", &twice).put(ResourceType::Endpoints, "app", &nowhere);
+    let generation = fixture.publish(&snapshot);
+    let events = fixture.settled(generation).await;
+    let mut found: Vec<_> = rejected(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();
     if found.len() < 2 {
         // Endpoints are not waited for.
-        found.extend(refused(&[rig.event().await]).into_iter().map(|(kind, name, ..)| (kind, name)));
+        found.extend(rejected(&[fixture.event().await]).into_iter().map(|(kind, name, ..)| (kind, name)));
     }
     found.sort();
     assert_eq!(found, [(ResourceType::Endpoints, "app".to_owned()), (ResourceType::Routes, "a".to_owned())]);
     for port in ports {
-        assert_eq!(rig::get(port).await, "one");
+        assert_eq!(fixture::get(port).await, "one");
     }
 }

@@ -7,19 +7,19 @@ use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
 
 /// A published snapshot.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Edition {
+pub(crate) struct VersionedSnapshot {
     /// 0 before anything was published.
     pub(crate) generation: Generation,
     pub(crate) snapshot: Arc<Snapshot>,
 }
 
-impl Edition {
+impl VersionedSnapshot {
     pub(crate) fn get(&self, kind: ResourceType, name: &str) -> Option<Arc<Resource>> {
         self.snapshot.get(kind, name).cloned()
     }
 
     /// The names of a type that were added, changed or removed in `later`.
-    pub(crate) fn changes(&self, later: &Edition, kind: ResourceType) -> Vec<Arc<str>> {
+    pub(crate) fn changes(&self, later: &VersionedSnapshot, kind: ResourceType) -> Vec<Arc<str>> {
         let (old, new) = (self.snapshot.all(kind), later.snapshot.all(kind));
         match (old, new) {
             (None, None) => Vec::new(),

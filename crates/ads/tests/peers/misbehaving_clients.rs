@@ -16,21 +16,21 @@ use crate::client::{Client, clusters, first, unix};
 /// More than the buffers of a connection that is not being read.
 const LARGE: usize = 8 << 20;
 
-struct Rig {
+struct Fixture {
     server: Server,
     events: UnboundedReceiver<Event>,
     socket: PathBuf,
     _folder: TempDir,
 }
 
-fn serve() -> Rig {
+fn serve() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("discovery.sock");
     let (server, events) = Server::new();
     let listener = UnixListener::bind(&socket).unwrap();
     let serving = server.clone();
     tokio::spawn(async move { serving.serve_unix(listener).await });
-    Rig { server, events, socket, _folder: folder }
+    Fixture { server, events, socket, _folder: folder }
 }
 
 fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
@@ -41,8 +41,8 @@ fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
 /// The error says which setting to change.
 #[tokio::test]
 async fn state_of_the_world_is_rejected() {
-    let rig = serve();
-    let mut service = AggregatedDiscoveryServiceClient::new(unix(&rig.socket).await);
+    let fixture = serve();
+    let mut service = AggregatedDiscoveryServiceClient::new(unix(&fixture.socket).await);
     let asked = service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
     let message =
         "only the incremental protocol is served: set api_type: DELTA_GRPC in ads_config".to_owned();
@@ -52,16 +52,16 @@ async fn state_of_the_world_is_rejected() {
 /// A missing node and an unknown type each get their own error.
 #[tokio::test]
 async fn invalid_requests_end_a_stream() {
-    let rig = serve();
-    let mut nobody = Client::open(unix(&rig.socket).await, "").await.unwrap();
-    let message = "the first request names no node".to_owned();
+    let fixture = serve();
+    let mut nobody = Client::open(unix(&fixture.socket).await, "").await.unwrap();
+    let message = "the first request has no node ID".to_owned();
     assert_eq!(answer(nobody.next().await), (Code::InvalidArgument, message));
 
-    let mut strange = Client::open(unix(&rig.socket).await, "strange").await.unwrap();
+    let mut strange = Client::open(unix(&fixture.socket).await, "strange").await.unwrap();
     let mut request = first("strange");
     request.type_url = "type.googleapis.com/strange.Type".to_owned();
     strange.send(request);
-    let message = "there are no resources of type type.googleapis.com/strange.Type".to_owned();
+    let message = "unknown resource type type.googleapis.com/strange.Type".to_owned();
     assert_eq!(answer(strange.next().await), (Code::Unimplemented, message));
 }
 
@@ -69,14 +69,14 @@ async fn invalid_requests_end_a_stream() {
 /// between.
 #[tokio::test]
 async fn a_client_that_does_not_read_blocks_no_other() {
-    let rig = serve();
-    rig.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
-    let mut slow = Client::open(unix(&rig.socket).await, "slow").await.unwrap();
-    let mut quick = Client::open(unix(&rig.socket).await, "quick").await.unwrap();
+    let fixture = serve();
+    fixture.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
+    let mut slow = Client::open(unix(&fixture.socket).await, "slow").await.unwrap();
+    let mut quick = Client::open(unix(&fixture.socket).await, "quick").await.unwrap();
     let response = quick.next().await.unwrap();
     quick.acknowledge(&response);
     for n in 0..100 {
-        rig.server.publish(Audience::Everyone, clusters(&[&format!("name{n}")], 1));
+        fixture.server.publish(Audience::Everyone, clusters(&[&format!("name{n}")], 1));
     }
     let mut names = Vec::new();
     while names.last().is_none_or(|name| name != "name99") {
@@ -93,18 +93,18 @@ async fn a_client_that_does_not_read_blocks_no_other() {
 /// A closing server also tells its clients.
 #[tokio::test]
 async fn connects_and_disconnects_are_reported() {
-    let mut rig = serve();
-    rig.server.publish(Audience::Everyone, Arc::default());
+    let mut fixture = serve();
+    fixture.server.publish(Audience::Everyone, Arc::default());
     for name in ["one", "two"] {
-        let mut client = Client::open(unix(&rig.socket).await, name).await.unwrap();
+        let mut client = Client::open(unix(&fixture.socket).await, name).await.unwrap();
         client.next().await.unwrap();
-        let Some(Event::Connected { node }) = rig.events.recv().await else { panic!("it connected") };
+        let Some(Event::Connected { node }) = fixture.events.recv().await else { panic!("it connected") };
         assert_eq!(&*node.id, name);
         if name == "two" {
-            rig.server.close();
+            fixture.server.close();
             assert_eq!(answer(client.next().await), (Code::Unavailable, "the server is closing".to_owned()));
         }
         drop(client);
-        assert_eq!(rig.events.recv().await, Some(Event::Disconnected { node }));
+        assert_eq!(fixture.events.recv().await, Some(Event::Disconnected { node }));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 
-use super::{Subscription, Told, TooManyNames};
+use super::{SentVersion, Subscription, TooManyNames};
 use crate::limits;
 use crate::resource::{Engine, ResourceMap, ResourceType};
 
@@ -23,8 +23,9 @@ impl Subscription {
         let first = !mem::replace(&mut self.started, true);
         if first {
             for (name, version) in &request.initial_resource_versions {
-                let told = Told { has: Some(version.as_str().into()), ..Told::default() };
-                self.told.insert(name.as_str().into(), told);
+                let sent_versions =
+                    SentVersion { has: Some(version.as_str().into()), ..SentVersion::default() };
+                self.sent_versions.insert(name.as_str().into(), sent_versions);
                 self.pending.insert(name.as_str().into());
             }
             for (name, rules) in &mut self.tables {
@@ -47,20 +48,20 @@ impl Subscription {
                 name => self.subscribe_to(name.into(), first),
             }
         }
-        if self.names.len() > limits::NAMES { Err(TooManyNames) } else { Ok(()) }
+        if self.names.len() > limits::MAX_NAMES { Err(TooManyNames) } else { Ok(()) }
     }
 
     fn subscribe_to_all(&mut self, all: &ResourceMap) {
         self.wildcard = true;
-        self.owed = self.told.is_empty();
+        self.response_due = self.sent_versions.is_empty();
         self.pending.extend(all.keys().cloned());
     }
 
     /// On the `first` request, a resource that the proxy reports having needs no response.
     fn subscribe_to(&mut self, name: Arc<str>, first: bool) {
         self.pending.insert(Arc::clone(&name));
-        if !(first && self.told.contains_key(&name)) {
-            self.asked.insert(Arc::clone(&name));
+        if !(first && self.sent_versions.contains_key(&name)) {
+            self.resend.insert(Arc::clone(&name));
         }
         self.names.insert(name);
     }
@@ -69,17 +70,17 @@ impl Subscription {
         if name == WILDCARD {
             self.wildcard = false;
             let names = &self.names;
-            self.told.retain(|name, _| names.contains(name));
+            self.sent_versions.retain(|name, _| names.contains(name));
             return;
         }
         let Some(name) = self.names.take(name) else { return };
         if self.wildcard {
             // The proxy must learn whether the wildcard still covers the name.
             self.pending.insert(Arc::clone(&name));
-            self.asked.insert(name);
+            self.resend.insert(name);
         } else {
-            self.told.remove(&name);
-            self.asked.remove(&name);
+            self.sent_versions.remove(&name);
+            self.resend.remove(&name);
         }
     }
 }

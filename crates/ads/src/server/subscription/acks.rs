@@ -10,16 +10,16 @@ use crate::recovery::{Fallback, NackOutcome};
 use crate::resource::Resource;
 use crate::server::event::RefusalReason;
 use crate::server::fallback;
-use crate::server::refusal::{self, Refusal};
+use crate::server::nack::{self, Nack};
 
 /// The rejected versions, by name.
 pub(crate) type Quarantined = HashMap<Arc<str>, Quarantine>;
 
 /// A version that the proxy rejected.
 pub(crate) struct Quarantine {
-    pub(super) refused: Arc<Resource>,
+    pub(super) rejected: Arc<Resource>,
     /// The last accepted version.
-    pub(super) good: Option<Arc<Resource>>,
+    pub(super) last_good: Option<Arc<Resource>>,
     /// What is served instead.
     pub(super) fallback: Fallback,
     /// When to retry, if the error may be temporary.
@@ -29,40 +29,42 @@ pub(crate) struct Quarantine {
 impl Subscription {
     /// Whether a response since `from` is unacknowledged, or a NACK is still being bisected.
     pub(crate) fn awaits(&self, from: Nonce) -> bool {
-        self.unanswered.range(from..).next().is_some() || !self.suspects.are_none()
+        self.unacked.range(from..).next().is_some() || !self.candidates.is_finished()
     }
 
     /// Ends the current bisection test without a result.
-    pub(crate) fn acquit(&mut self) {
-        self.suspects.acquit();
+    pub(crate) fn end_test(&mut self) {
+        self.candidates.end_test();
     }
 
     /// The same at a later time, unless a reply arrives first.
-    pub(crate) fn acquit_at(&mut self, at: Instant) {
-        self.suspects.limit(at);
+    pub(crate) fn end_test_at(&mut self, at: Instant) {
+        self.candidates.limit(at);
     }
 
     /// Handles an ACK. Returns the accepted resources, and the listeners among them that are served without access
     /// logs.
-    pub(crate) fn acknowledge(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Refusal>) {
-        self.suspects.answered(nonce);
+    pub(crate) fn handle_ack(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Nack>) {
+        self.candidates.record_reply(nonce);
         let (mut applied, mut lacking) = (Vec::new(), Vec::new());
-        for name in self.unanswered.remove(&nonce).unwrap_or_default() {
-            match self.answered(&name, nonce) {
+        for name in self.unacked.remove(&nonce).unwrap_or_default() {
+            match self.take_in_flight(&name, nonce) {
                 Some(Some(resource)) => {
-                    self.know(&resource);
+                    self.record_accepted(&resource);
                     match self.replaced_by(&resource) {
                         None => applied.push(resource),
-                        Some(Quarantine { refused, fallback: Fallback::WithoutLogs(_, message), .. }) => {
-                            applied.push(Arc::clone(refused));
-                            let (resource, message) = (Arc::clone(refused), Arc::clone(message));
-                            lacking.push(Refusal { resource, reason: RefusalReason::AccessLog, message });
+                        Some(Quarantine {
+                            rejected, fallback: Fallback::WithoutLogs(_, message), ..
+                        }) => {
+                            applied.push(Arc::clone(rejected));
+                            let (resource, message) = (Arc::clone(rejected), Arc::clone(message));
+                            lacking.push(Nack { resource, reason: RefusalReason::AccessLog, message });
                         }
                         Some(_) => {} // a fallback was accepted, so the rejection stands
                     }
                 }
                 Some(None) => {
-                    self.told.remove(&name);
+                    self.sent_versions.remove(&name);
                 }
                 None => {}
             }
@@ -77,30 +79,30 @@ impl Subscription {
         self.quarantined.get(&resource.name).filter(is_sent)
     }
 
-    fn know(&mut self, resource: &Arc<Resource>) {
-        if let Some(told) = self.told.get_mut(&resource.name) {
-            told.has = Some(Arc::clone(&resource.version));
-            told.good = Some(Arc::clone(resource));
+    fn record_accepted(&mut self, resource: &Arc<Resource>) {
+        if let Some(sent_versions) = self.sent_versions.get_mut(&resource.name) {
+            sent_versions.has = Some(Arc::clone(&resource.version));
+            sent_versions.last_good = Some(Arc::clone(resource));
         }
-        if self.quarantined.get(&resource.name).is_some_and(|q| q.refused.version == resource.version) {
+        if self.quarantined.get(&resource.name).is_some_and(|q| q.rejected.version == resource.version) {
             self.quarantined.remove(&resource.name);
         }
         if let Some(rules) = self.tables.get_mut(&resource.name) {
             if rules.ack(&resource.version) {
                 self.pending.insert(Arc::clone(&resource.name));
             }
-            let news = rules.take_report().map(|dropped| (Arc::clone(&resource.name), dropped));
-            self.news.extend(news);
+            let reports = rules.take_report().map(|dropped| (Arc::clone(&resource.name), dropped));
+            self.reports.extend(reports);
         }
     }
 
     /// What response `nonce` held for this name. `None` if a later response superseded it.
-    fn answered(&mut self, name: &str, nonce: Nonce) -> Option<Option<Arc<Resource>>> {
-        let told = self.told.get_mut(name)?;
-        match told.sent.take() {
+    fn take_in_flight(&mut self, name: &str, nonce: Nonce) -> Option<Option<Arc<Resource>>> {
+        let sent_versions = self.sent_versions.get_mut(name)?;
+        match sent_versions.sent.take() {
             Some((sent, resource)) if sent == nonce => Some(resource),
             later => {
-                told.sent = later;
+                sent_versions.sent = later;
                 None
             }
         }
@@ -109,11 +111,11 @@ impl Subscription {
     /// Handles a NACK, and returns the resources known to be at fault. These are quarantined. The others are sent
     /// again: together if the fault is known, otherwise in ever smaller groups. For a faulty route table, another
     /// variant is sent if a single rule may be the cause.
-    pub(crate) fn refuse(&mut self, nonce: Nonce, message: &str, now: Instant) -> Vec<Refusal> {
-        self.suspects.answered(nonce);
+    pub(crate) fn handle_nack(&mut self, nonce: Nonce, message: &str, now: Instant) -> Vec<Nack> {
+        self.candidates.record_reply(nonce);
         let (mut resources, mut removed, mut superseded) = (Vec::new(), Vec::new(), false);
-        for name in self.unanswered.remove(&nonce).unwrap_or_default() {
-            match self.answered(&name, nonce) {
+        for name in self.unacked.remove(&nonce).unwrap_or_default() {
+            match self.take_in_flight(&name, nonce) {
                 Some(Some(resource)) => resources.push(resource),
                 Some(None) => removed.push(name),
                 None => superseded = true, // the superseded version may be the cause
@@ -121,49 +123,49 @@ impl Subscription {
         }
         if resources.is_empty() {
             // Removals cannot be rejected, and sending them again would not help.
-            removed.iter().for_each(|name| drop(self.told.remove(name)));
+            removed.iter().for_each(|name| drop(self.sent_versions.remove(name)));
         } else {
             self.pending.extend(removed);
         }
-        let mut refusals = refusal::named(message, &resources);
-        if let ([], [only], false) = (&refusals[..], &resources[..], superseded) {
-            match self.sift(only, message) {
+        let mut nacks = nack::named(message, &resources);
+        if let ([], [only], false) = (&nacks[..], &resources[..], superseded) {
+            match self.isolate_rules(only, message) {
                 NackOutcome::Continue => {
                     self.pending.insert(Arc::clone(&only.name));
                     return Vec::new();
                 }
-                NackOutcome::TableRejected(whole) => refusals.push(Refusal::new(whole, message)),
+                NackOutcome::TableRejected(whole) => nacks.push(Nack::new(whole, message)),
             }
         }
         let names = resources.iter().map(|resource| Arc::clone(&resource.name));
-        if refusals.is_empty() {
-            self.suspects.accuse(names.collect());
+        if nacks.is_empty() {
+            self.candidates.add(names.collect());
         } else {
             self.pending.extend(names);
         }
-        refusals.into_iter().filter_map(|refusal| self.fall_back(refusal, now)).collect()
+        nacks.into_iter().filter_map(|nack| self.fall_back(nack, now)).collect()
     }
 
     /// Quarantines a rejected resource and chooses its fallback. Returns the rejection, unless it is not final yet
     /// or was already reported.
-    fn fall_back(&mut self, mut refusal: Refusal, now: Instant) -> Option<Refusal> {
-        let sent = Arc::clone(&refusal.resource);
-        let tried = self.replaced_by(&sent).map(|one| (Arc::clone(&one.refused), one.fallback.clone()));
-        let tried = tried.map(|(refused, fallback)| {
-            refusal.resource = refused;
+    fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
+        let sent = Arc::clone(&nack.resource);
+        let tried = self.replaced_by(&sent).map(|one| (Arc::clone(&one.rejected), one.fallback.clone()));
+        let tried = tried.map(|(rejected, fallback)| {
+            nack.resource = rejected;
             fallback
         });
-        self.quarantine(&refusal, now);
+        self.quarantine(&nack, now);
         let name = &sent.name;
-        let has_any = self.told.get(name).is_some_and(|told| told.has.is_some());
+        let has_any = self.sent_versions.get(name).is_some_and(|sent_versions| sent_versions.has.is_some());
         let quarantine = self.quarantined.get_mut(name)?;
         if let Some(Fallback::Closed(_)) = tried {
             quarantine.fallback = Fallback::Removed;
             return None;
         }
-        if let Some(fallback) = fallback::without_logs(&sent, &refusal, tried.as_ref()) {
+        if let Some(fallback) = fallback::without_logs(&sent, &nack, tried.as_ref()) {
             quarantine.fallback = fallback;
-            self.asked.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
+            self.resend.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
             return None;
         }
         quarantine.fallback = match self.tables.get(name) {
@@ -171,64 +173,64 @@ impl Subscription {
             Some(rules) => {
                 rules.fail_closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
             }
-            None => fallback::protecting(&refusal.resource, quarantine.good.as_deref()),
+            None => fallback::protecting(&nack.resource, quarantine.last_good.as_deref()),
         };
-        Some(refusal)
+        Some(nack)
     }
 
-    fn sift(&mut self, refused: &Arc<Resource>, message: &str) -> NackOutcome {
-        match self.tables.get_mut(&refused.name) {
-            Some(rules) => rules.nack(refused, message),
-            None => NackOutcome::TableRejected(Arc::clone(refused)),
+    fn isolate_rules(&mut self, rejected: &Arc<Resource>, message: &str) -> NackOutcome {
+        match self.tables.get_mut(&rejected.name) {
+            Some(rules) => rules.nack(rejected, message),
+            None => NackOutcome::TableRejected(Arc::clone(rejected)),
         }
     }
 
     /// Handles a NACK that rejects only the resources it names. Returns the accepted and the rejected ones. Any
     /// other NACK rejects the whole response.
-    pub(crate) fn accept_others(
+    pub(crate) fn handle_partial_nack(
         &mut self,
         nonce: Nonce,
         message: &str,
         now: Instant,
-    ) -> (Vec<Arc<Resource>>, Vec<Refusal>) {
-        let sent = |name: &Arc<str>| match &self.told.get(name)?.sent {
+    ) -> (Vec<Arc<Resource>>, Vec<Nack>) {
+        let sent = |name: &Arc<str>| match &self.sent_versions.get(name)?.sent {
             Some((of, Some(resource))) if *of == nonce => Some(Arc::clone(resource)),
             _ => None,
         };
-        let resources: Vec<_> = self.unanswered.get(&nonce).into_iter().flatten().filter_map(sent).collect();
-        if !refusal::is_of_a_part(message) {
-            return (Vec::new(), self.refuse(nonce, message, now));
+        let resources: Vec<_> = self.unacked.get(&nonce).into_iter().flatten().filter_map(sent).collect();
+        if !nack::is_partial(message) {
+            return (Vec::new(), self.handle_nack(nonce, message, now));
         }
         // May be empty, if the named resources were superseded.
-        let refusals = refusal::named(message, &resources);
-        for refusal in &refusals {
-            let name = &refusal.resource.name;
-            self.answered(name, nonce);
-            self.quarantine(refusal, now);
+        let nacks = nack::named(message, &resources);
+        for nack in &nacks {
+            let name = &nack.resource.name;
+            self.take_in_flight(name, nonce);
+            self.quarantine(nack, now);
             self.pending.insert(Arc::clone(name)); // the fallback may differ from what the proxy has
         }
-        (self.acknowledge(nonce).0, refusals)
+        (self.handle_ack(nonce).0, nacks)
     }
 
-    fn quarantine(&mut self, refusal: &Refusal, now: Instant) {
-        let name = &refusal.resource.name;
+    fn quarantine(&mut self, nack: &Nack, now: Instant) {
+        let name = &nack.resource.name;
         // A version that was accepted once but is rejected now must not be resent forever.
-        let is_refused = |good: &Resource| good.version == refusal.resource.version;
-        let taken = self.told.get_mut(name).and_then(|told| {
-            told.good.take_if(|good| is_refused(good));
-            told.good.clone()
+        let is_rejected = |last_good: &Resource| last_good.version == nack.resource.version;
+        let taken = self.sent_versions.get_mut(name).and_then(|sent_versions| {
+            sent_versions.last_good.take_if(|last_good| is_rejected(last_good));
+            sent_versions.last_good.clone()
         });
-        let before = self.quarantined.get(name).and_then(|quarantine| quarantine.good.clone());
-        let good = taken.or(before.filter(|good| !is_refused(good)));
-        let retry = (refusal.reason == RefusalReason::CannotBind).then(|| now + limits::BIND_RETRY);
-        let (refused, fallback) = (Arc::clone(&refusal.resource), Fallback::LastGood);
-        self.quarantined.insert(Arc::clone(name), Quarantine { refused, good, fallback, retry });
+        let before = self.quarantined.get(name).and_then(|quarantine| quarantine.last_good.clone());
+        let last_good = taken.or(before.filter(|last_good| !is_rejected(last_good)));
+        let retry = (nack.reason == RefusalReason::CannotBind).then(|| now + limits::BIND_RETRY);
+        let (rejected, fallback) = (Arc::clone(&nack.resource), Fallback::LastGood);
+        self.quarantined.insert(Arc::clone(name), Quarantine { rejected, last_good, fallback, retry });
     }
 
     /// Releases the resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
-        if self.suspects.until().is_some_and(|until| until <= now) {
-            self.acquit();
+        if self.candidates.until().is_some_and(|until| until <= now) {
+            self.end_test();
         }
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
@@ -242,6 +244,10 @@ impl Subscription {
 
     /// When the next retry is due.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
-        self.quarantined.values().filter_map(|quarantine| quarantine.retry).chain(self.suspects.until()).min()
+        self.quarantined
+            .values()
+            .filter_map(|quarantine| quarantine.retry)
+            .chain(self.candidates.until())
+            .min()
     }
 }

@@ -1,0 +1,127 @@
+//! A route and its rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_ads::{Resource, ResourceType};
+use portcullis_model::{ClusterKey, L4Route, Listener, Origin, Route, Rule};
+
+use crate::body::{Reference, RouteBody};
+use crate::translator::cached::Cached;
+use crate::{cbor, names, unsupported};
+
+/// A route of any kind.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum AnyRoute {
+    Requests(Arc<Route>),
+    Calls(Arc<Route>),
+    Connections(Arc<L4Route>),
+}
+
+/// An encoded route and what it was built from.
+pub(super) struct CachedRoute {
+    any_route: AnyRoute,
+    body: RouteBody,
+    resource: Arc<Resource>,
+    rules: BTreeMap<usize, Cached<Rule, Arc<Rule>>>,
+}
+
+impl AnyRoute {
+    /// The routes attached to a listener.
+    pub(super) fn by(listener: &Listener) -> impl Iterator<Item = AnyRoute> {
+        let requests = listener.routes.iter().map(|route| AnyRoute::Requests(Arc::clone(route)));
+        let calls = listener.grpc_routes.iter().map(|route| AnyRoute::Calls(Arc::clone(route)));
+        let l4_routes = listener.protocol.l4_routes().iter();
+        requests.chain(calls).chain(l4_routes.map(|route| AnyRoute::Connections(Arc::clone(route))))
+    }
+
+    pub(super) fn origin(&self) -> &Origin {
+        match self {
+            AnyRoute::Requests(route) | AnyRoute::Calls(route) => &route.origin,
+            AnyRoute::Connections(route) => &route.origin,
+        }
+    }
+
+    fn rules(&self) -> &[Arc<Rule>] {
+        match self {
+            AnyRoute::Requests(route) | AnyRoute::Calls(route) => &route.rules,
+            AnyRoute::Connections(_) => &[],
+        }
+    }
+
+    fn body(&self, listeners: Vec<Reference>) -> RouteBody {
+        match self {
+            AnyRoute::Requests(route) => RouteBody::of_requests(route, false, listeners),
+            AnyRoute::Calls(route) => RouteBody::of_requests(route, true, listeners),
+            AnyRoute::Connections(route) => RouteBody::of_connections(route, listeners),
+        }
+    }
+
+    fn is(&self, other: &AnyRoute) -> bool {
+        match (self, other) {
+            (AnyRoute::Requests(one), AnyRoute::Requests(other))
+            | (AnyRoute::Calls(one), AnyRoute::Calls(other)) => Arc::ptr_eq(one, other),
+            (AnyRoute::Connections(one), AnyRoute::Connections(other)) => Arc::ptr_eq(one, other),
+            _ => false,
+        }
+    }
+}
+
+impl CachedRoute {
+    /// Reuses `previous` if its input is unchanged. Otherwise encodes only the changed parts.
+    pub(super) fn update(
+        previous: Option<CachedRoute>,
+        name: &Reference,
+        any_route: AnyRoute,
+        listeners: Vec<Reference>,
+    ) -> CachedRoute {
+        let mut previous = match previous {
+            Some(previous) if previous.any_route.is(&any_route) && previous.body.listeners == listeners => {
+                return previous;
+            }
+            previous => previous,
+        };
+        let mut rule = |rule: &Arc<Rule>| {
+            let index = rule.id.index;
+            let previous = previous.as_mut().and_then(|previous| previous.rules.remove(&index));
+            (index, Cached::update(previous, rule, || Arc::clone(rule), |rule| encoded(name, rule)))
+        };
+        let rules = any_route.rules().iter().map(&mut rule).collect();
+        let body = any_route.body(listeners);
+        let resource = match previous {
+            Some(previous) if previous.body == body => previous.resource,
+            _ => {
+                let origins = vec![any_route.origin().clone()];
+                cbor::resource(ResourceType::NativeRoute, Arc::clone(name), &body, origins)
+            }
+        };
+        CachedRoute { any_route, body, resource, rules }
+    }
+
+    pub(super) fn resource(&self) -> Arc<Resource> {
+        Arc::clone(&self.resource)
+    }
+
+    pub(super) fn rules(&self) -> impl Iterator<Item = Arc<Resource>> {
+        self.rules.values().map(Cached::resource)
+    }
+
+    /// The clusters that it uses.
+    pub(super) fn clusters(&self) -> Box<dyn Iterator<Item = &ClusterKey> + '_> {
+        match &self.any_route {
+            AnyRoute::Requests(route) | AnyRoute::Calls(route) => {
+                Box::new(route.rules.iter().flat_map(|rule| rule.clusters()))
+            }
+            AnyRoute::Connections(route) => Box::new(route.clusters()),
+        }
+    }
+}
+
+fn encoded(route: &Reference, rule: &Arc<Rule>) -> Arc<Resource> {
+    let origins = vec![rule.id.route.clone()];
+    let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
+    if rule.filter_kinds().is_empty() {
+        return cbor::resource(kind, name, rule, origins);
+    }
+    cbor::resource_with_filters(kind, name, Arc::clone(rule), origins, unsupported::downgrade_rule)
+}
