@@ -1,7 +1,7 @@
 //! The delta ADS client with which a native proxy receives its resources from a controller.
 //!
-//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to a [`Taker`],
-//! whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration meanwhile. [`Held`]
+//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to a [`UpdateHandler`],
+//! whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration meanwhile. [`ResourceCache`]
 //! stores the accepted resources for the next stream and for the cache file.
 
 mod backoff;
@@ -17,9 +17,9 @@ use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-pub use cache::{Held, Unreadable, Versions};
+pub use cache::{CacheFileError, ResourceCache, Versions};
 
-use crate::received::{Received, Refused};
+use crate::received::{ReceivedResource, RejectedResource};
 use crate::resource::ResourceType;
 use crate::server::Node;
 use backoff::Backoff;
@@ -31,7 +31,7 @@ pub struct Update {
     /// The type of all its resources.
     pub kind: ResourceType,
     /// New and changed resources.
-    pub changed: Vec<Received>,
+    pub changed: Vec<ReceivedResource>,
     /// The names of removed resources.
     pub removed: Vec<String>,
     /// The size of the response in bytes.
@@ -39,12 +39,12 @@ pub struct Update {
 }
 
 /// Applies the updates that a [`Client`] receives.
-pub trait Taker {
+pub trait UpdateHandler {
     /// The versions that the proxy has. Called whenever a stream opens.
     fn held(&mut self) -> Versions;
 
     /// Applies an update and returns the rejected resources. The next update waits for it.
-    fn take(&mut self, update: Update) -> impl Future<Output = Vec<Refused>>;
+    fn take(&mut self, update: Update) -> impl Future<Output = Vec<RejectedResource>>;
 
     /// The filter kinds that the proxy enforces, announced whenever a stream opens. It is sent no others.
     fn supported_filters(&self) -> FilterKinds {
@@ -67,7 +67,7 @@ pub struct Client {
 
 impl Client {
     /// Passes updates from the controllers to `handler`. Never returns.
-    pub async fn run(&self, handler: &mut impl Taker) -> Infallible {
+    pub async fn run(&self, handler: &mut impl UpdateHandler) -> Infallible {
         let mut backoff = Backoff::default();
         let mut last_logged = None;
         loop {

@@ -17,11 +17,11 @@ pub mod recovery;
 mod resource;
 mod server;
 
-pub use client::{Client, Held, Taker, Unreadable, Update, Versions};
+pub use client::{CacheFileError, Client, ResourceCache, Update, UpdateHandler, Versions};
 pub use features::FIRST_RELEASE_FILTERS;
 pub use json::{JsonError, REDACTED, check_json, descriptor};
-pub use received::{Received, Refused, refusal};
+pub use received::{ReceivedResource, RejectedResource, nack_message};
 pub use resource::{Downgrade, Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
-    Audience, Authoriser, DroppedRule, Event, Generation, Node, Peer, RefusalReason, ServeError, Server,
+    Audience, Authoriser, DroppedRule, Event, Generation, NackReason, Node, Peer, ServeError, Server,
 };

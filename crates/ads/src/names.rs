@@ -22,7 +22,7 @@ pub fn address_of(name: &str) -> Option<BindAddress> {
 
 /// A listener's name, including its Gateway if it belongs to a ListenerSet.
 #[must_use]
-pub fn full(id: &ListenerId) -> String {
+pub fn listener_id(id: &ListenerId) -> String {
     if id.gateway == id.owner { id.to_string() } else { format!("{}/{id}", id.gateway) }
 }
 

@@ -6,7 +6,7 @@ use crate::resource::Resource;
 
 /// A resource as it was received.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Received {
+pub struct ReceivedResource {
     /// Its name.
     pub name: String,
     /// Its version.
@@ -15,15 +15,15 @@ pub struct Received {
     pub body: Vec<u8>,
 }
 
-impl From<&Resource> for Received {
+impl From<&Resource> for ReceivedResource {
     /// The resource as a proxy would receive it.
-    fn from(resource: &Resource) -> Received {
+    fn from(resource: &Resource) -> ReceivedResource {
         let (name, version) = (resource.name.to_string(), resource.version.to_string());
-        Received { name, version, body: resource.body.value.clone() }
+        ReceivedResource { name, version, body: resource.body.value.clone() }
     }
 }
 
-impl fmt::Debug for Received {
+impl fmt::Debug for ReceivedResource {
     /// Without the content, which may hold a key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{} ({} bytes)", self.name, self.version, self.body.len())
@@ -32,7 +32,7 @@ impl fmt::Debug for Received {
 
 /// A resource that the proxy rejects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct RejectedResource {
     /// Its name.
     pub name: String,
     /// The reason, in one line without key material.
@@ -45,7 +45,8 @@ pub(crate) const PARTIAL_NACK_PREFIX: &str = "Error in resource(s) ";
 /// The NACK message for these resources, from which the server parses their names. The rest of the response counts
 /// as accepted.
 #[must_use]
-pub fn refusal(refused: &[Refused]) -> String {
-    let line = |refused: &Refused| format!("{}: {}", refused.name, refused.why.replace(['\n', '\r'], " "));
+pub fn nack_message(refused: &[RejectedResource]) -> String {
+    let line =
+        |refused: &RejectedResource| format!("{}: {}", refused.name, refused.why.replace(['\n', '\r'], " "));
     format!("{PARTIAL_NACK_PREFIX}{}", refused.iter().map(line).collect::<Vec<_>>().join("\n"))
 }

@@ -32,7 +32,7 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tonic::transport::server::Connected;
 
-pub use event::{DroppedRule, Event, Generation, Node, RefusalReason};
+pub use event::{DroppedRule, Event, Generation, NackReason, Node};
 pub use peer::{Authoriser, Peer};
 pub use published::Audience;
 

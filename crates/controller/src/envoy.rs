@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use portcullis_ads::names::address_of;
-use portcullis_ads::{Audience, DroppedRule, Event, RefusalReason, Resource, ResourceType, Server};
+use portcullis_ads::{Audience, DroppedRule, Event, NackReason, Resource, ResourceType, Server};
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::{BindFailure, Report};
 use portcullis_store::Change;
@@ -132,10 +132,10 @@ async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, 
 /// Logs a NACK.
 pub(crate) fn log_nack(event: &Event) {
     match event {
-        Event::Refused { reason: RefusalReason::Invalid, kind, resource, message, .. } => {
+        Event::Refused { reason: NackReason::Invalid, kind, resource, message, .. } => {
             refused(*kind, resource, message);
         }
-        Event::Refused { reason: RefusalReason::AccessLog, resource, message, .. } => {
+        Event::Refused { reason: NackReason::AccessLog, resource, message, .. } => {
             tracing::error!(listener = %resource.name, "Envoy rejected an access log and serves without it: {message}");
         }
         Event::Dropped { table, rules, .. } => {
@@ -159,9 +159,9 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
         }
         Event::Refused { kind: ResourceType::Listener, resource, reason, message, .. } => {
             let failure = match reason {
-                RefusalReason::CannotBind => bind_failure(message),
-                RefusalReason::Invalid => BindFailure::Other(message.to_string()),
-                RefusalReason::AccessLog => return Vec::new(), // the listener still serves
+                NackReason::CannotBind => bind_failure(message),
+                NackReason::Invalid => BindFailure::Other(message.to_string()),
+                NackReason::AccessLog => return Vec::new(), // the listener still serves
             };
             let address = address_of(&resource.name);
             address.map(|address| Report { address, result: Err(failure) }).into_iter().collect()

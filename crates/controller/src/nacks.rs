@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use portcullis_ads::{DroppedRule, Event, RefusalReason, ResourceType, Snapshot};
+use portcullis_ads::{DroppedRule, Event, NackReason, ResourceType, Snapshot};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
@@ -38,9 +38,7 @@ impl Nacks {
     /// Handles an event of the xDS server. Returns the reports that changed.
     pub(crate) fn handle_event(&mut self, event: &Event) -> Vec<Change> {
         match event {
-            Event::Refused { node, kind, resource, reason, message }
-                if *reason != RefusalReason::CannotBind =>
-            {
+            Event::Refused { node, kind, resource, reason, message } if *reason != NackReason::CannotBind => {
                 let subject =
                     (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
                 let messages: Arc<str> =
@@ -139,8 +137,8 @@ impl Nacks {
 }
 
 /// The prefix for the proxy's own error message.
-fn rejection(kind: ResourceType, name: &str, reason: RefusalReason) -> String {
-    if reason == RefusalReason::AccessLog {
+fn rejection(kind: ResourceType, name: &str, reason: NackReason) -> String {
+    if reason == NackReason::AccessLog {
         return format!("Envoy rejected an access log of {name} and serves without it");
     }
     let who = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
@@ -193,7 +191,7 @@ mod tests {
             node: node(id),
             kind: ResourceType::Routes,
             resource: resource("table"),
-            reason: RefusalReason::Invalid,
+            reason: NackReason::Invalid,
             message: "no".into(),
         };
         let mut nacks = Nacks::default();

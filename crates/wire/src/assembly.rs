@@ -8,7 +8,7 @@ mod upstreams;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use portcullis_ads::{Received, Refused, ResourceType};
+use portcullis_ads::{ReceivedResource, RejectedResource, ResourceType};
 use portcullis_model::{Listener, Model};
 
 use super::body::Reference;
@@ -24,7 +24,7 @@ use upstreams::LookedUp;
 /// bundle are refused, and requests to a cluster fail. A rule or listener with an unknown filter never keeps its
 /// previous version: it responds 500.
 #[derive(Default)]
-pub struct Assembly {
+pub struct ModelAssembler {
     store: ResourceStore,
     /// Whether the model has to be rebuilt.
     changed: bool,
@@ -65,15 +65,20 @@ impl CompleteModel {
     }
 }
 
-impl Assembly {
+impl ModelAssembler {
     /// An assembly without resources.
     #[must_use]
-    pub fn new() -> Assembly {
-        Assembly::default()
+    pub fn new() -> ModelAssembler {
+        ModelAssembler::default()
     }
 
     /// Applies one response and returns the rejected resources. All resources of Envoy's types are rejected.
-    pub fn apply(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
+    pub fn apply(
+        &mut self,
+        kind: ResourceType,
+        changed: Vec<ReceivedResource>,
+        removed: &[String],
+    ) -> Vec<RejectedResource> {
         let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
         let refused = self.store.apply(kind, changed, removed);
@@ -105,7 +110,7 @@ impl Assembly {
         self.complete.as_ref().map(|complete| Arc::clone(&complete.model))
     }
 
-    /// Describes the missing resource that kept the last [`Assembly::model`] call from returning a newer model.
+    /// Describes the missing resource that kept the last [`ModelAssembler::model`] call from returning a newer model.
     #[must_use]
     pub fn awaits(&self) -> Option<String> {
         self.missing.as_ref().map(ToString::to_string)

@@ -8,7 +8,7 @@
 //! fields are ignored. An unknown enum value rejects only its resource, except that a rule or listener with an
 //! unknown filter responds 500. Only `NativeSecret` resources contain key material.
 //!
-//! [`NativeTranslator`] encodes a model, and [`Assembly`] decodes it.
+//! [`NativeTranslator`] encodes a model, and [`ModelAssembler`] decodes it.
 #![forbid(unsafe_code)]
 
 mod assembly;
@@ -20,5 +20,5 @@ mod tests;
 mod translator;
 mod unsupported;
 
-pub use assembly::Assembly;
+pub use assembly::ModelAssembler;
 pub use translator::NativeTranslator;

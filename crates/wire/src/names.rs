@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-pub(crate) use portcullis_ads::names::{address_of, certificate, endpoints, full, listener};
+pub(crate) use portcullis_ads::names::{address_of, certificate, endpoints, listener, listener_id};
 use portcullis_model::Origin;
 
 /// The name of an object's CA bundle.

@@ -6,15 +6,40 @@ pub use portcullis_ads::names::{address_of, listener as name_of};
 #[doc(hidden)]
 #[deprecated(note = "moved to `portcullis_ads`")]
 pub use portcullis_ads::{
-    Audience, Authoriser, Client, DroppedRule, Event, Generation, Held, JsonError, Node, Peer, REDACTED,
-    RefusalReason, Resource, ResourceMap, ResourceType, ServeError, Server, Snapshot, Taker, Unreadable,
-    Update, Versions, check_json,
+    Audience, Authoriser, Client, DroppedRule, Event, Generation, JsonError, Node, Peer, REDACTED, Resource,
+    ResourceMap, ResourceType, ServeError, Server, Snapshot, Update, Versions, check_json,
 };
 
 #[doc(hidden)]
+#[deprecated(note = "renamed to `portcullis_ads::UpdateHandler`")]
+pub use portcullis_ads::UpdateHandler as Taker;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `portcullis_ads::NackReason`")]
+pub use portcullis_ads::NackReason as RefusalReason;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `portcullis_ads::CacheFileError`")]
+pub use portcullis_ads::CacheFileError as Unreadable;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `portcullis_ads::ResourceCache`")]
+pub type Held = portcullis_ads::ResourceCache;
+
+#[doc(hidden)]
 pub mod native {
-    #[deprecated(note = "moved to `portcullis_ads`")]
-    pub use portcullis_ads::{Received, Refused, refusal};
     #[deprecated(note = "moved to `portcullis_wire`")]
-    pub use portcullis_wire::{Assembly, NativeTranslator};
+    pub use portcullis_wire::NativeTranslator;
+
+    #[deprecated(note = "renamed to `portcullis_ads::nack_message`")]
+    pub use portcullis_ads::nack_message as refusal;
+
+    #[deprecated(note = "renamed to `portcullis_ads::ReceivedResource`")]
+    pub type Received = portcullis_ads::ReceivedResource;
+
+    #[deprecated(note = "renamed to `portcullis_ads::RejectedResource`")]
+    pub type Refused = portcullis_ads::RejectedResource;
+
+    #[deprecated(note = "renamed to `portcullis_wire::ModelAssembler`")]
+    pub type Assembly = portcullis_wire::ModelAssembler;
 }

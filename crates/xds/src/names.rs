@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-pub(crate) use portcullis_ads::names::{certificate, endpoints, full, listener};
+pub(crate) use portcullis_ads::names::{certificate, endpoints, listener, listener_id};
 use portcullis_model::{
     BackendTlsDefaults, BindAddress, Certificate, ClientMode, Cluster, Listener, ListenerId, Origin,
 };
@@ -37,7 +37,7 @@ pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
 /// value includes the hostname and the client certificate requirement: after either changes, older connections are
 /// no longer served.
 pub(crate) fn tls_listener(of: &Listener) -> String {
-    format!("{}/{}{}", full(&of.id), of.hostname, guard(of))
+    format!("{}/{}{}", listener_id(&of.id), of.hostname, guard(of))
 }
 
 fn guard(of: &Listener) -> &'static str {
@@ -47,7 +47,7 @@ fn guard(of: &Listener) -> &'static str {
 
 /// The prefix of the names of a listener's virtual hosts.
 pub(crate) fn host_prefix(id: &ListenerId) -> String {
-    format!("{}/", full(id))
+    format!("{}/", listener_id(id))
 }
 
 /// The name of a cluster variant, for listeners with this client certificate and these TLS defaults.

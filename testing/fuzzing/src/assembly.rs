@@ -8,18 +8,18 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use portcullis_ads::{ReceivedResource, ResourceType};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
-use portcullis_xds::ResourceType;
-use portcullis_xds::native::{Assembly, NativeTranslator, Received};
+use portcullis_wire::{ModelAssembler, NativeTranslator};
 
-static VALID: LazyLock<Vec<(ResourceType, Received)>> = LazyLock::new(|| {
+static VALID: LazyLock<Vec<(ResourceType, ReceivedResource)>> = LazyLock::new(|| {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/quickstart");
     let mut store = Store::new();
     store.apply(portcullis_files::load(&[files]).objects.into_iter().map(Change::Put));
     let model = resolve(&store, &Engine::native_from_files().assuming_bound()).model;
     let snapshot = NativeTranslator::new().update(&model).clone();
-    let of_kind = |kind| snapshot.of(kind).map(move |resource| (kind, Received::from(&**resource)));
+    let of_kind = |kind| snapshot.of(kind).map(move |resource| (kind, ReceivedResource::from(&**resource)));
     ResourceType::NATIVE.into_iter().flat_map(of_kind).collect()
 });
 
@@ -30,7 +30,7 @@ pub(crate) fn run(bytes: &[u8]) {
     let from = usize::from(*place) * length / 256;
     let replaced = if how % 2 == 1 { from..length.min(from + rest.len()) } else { 0..length };
     changed.body.splice(replaced, rest.iter().copied());
-    let mut assembly = Assembly::new();
+    let mut assembly = ModelAssembler::new();
     for (kind, valid) in &*VALID {
         assert_eq!(assembly.apply(*kind, vec![valid.clone()], &[]), []);
     }

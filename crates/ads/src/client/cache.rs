@@ -9,7 +9,7 @@ use envoy_types::pb::google::protobuf::Any;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use crate::received::Received;
+use crate::received::ReceivedResource;
 use crate::resource::ResourceType;
 
 /// The first line of a cache file, with its format version.
@@ -22,7 +22,7 @@ pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
 
 /// Why a cache file cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum CacheFileError {
     /// It is not a cache file of this format.
     #[error("unknown file format")]
     Form,
@@ -46,20 +46,20 @@ type Contents = BTreeMap<Arc<str>, Content>;
 
 /// Resources by type and name. Clones share the types that have not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Held {
+pub struct ResourceCache {
     types: BTreeMap<ResourceType, Arc<Contents>>,
 }
 
-impl Held {
+impl ResourceCache {
     /// Inserts or replaces a resource.
-    pub fn put(&mut self, kind: ResourceType, resource: &Received) {
+    pub fn put(&mut self, kind: ResourceType, resource: &ReceivedResource) {
         let content =
             Content { version: resource.version.as_str().into(), body: resource.body.as_slice().into() };
         Arc::make_mut(self.types.entry(kind).or_default()).insert(resource.name.as_str().into(), content);
     }
 
     /// Inserts or replaces all resources of another cache.
-    pub fn extend(&mut self, other: Held) {
+    pub fn extend(&mut self, other: ResourceCache) {
         for (kind, resources) in other.types.into_iter().filter(|(_, resources)| !resources.is_empty()) {
             Arc::make_mut(self.types.entry(kind).or_default()).extend(Arc::unwrap_or_clone(resources));
         }
@@ -73,9 +73,9 @@ impl Held {
     }
 
     /// All resources of a type.
-    pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = Received> {
+    pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = ReceivedResource> {
         let resources = self.types.get(&kind).into_iter().flat_map(|resources| resources.iter());
-        resources.map(|(name, content)| Received {
+        resources.map(|(name, content)| ReceivedResource {
             name: name.to_string(),
             version: content.version.to_string(),
             body: content.body.to_vec(),
@@ -117,27 +117,27 @@ impl Held {
     ///
     /// # Errors
     /// When the file is corrupt, of another format, or for another fleet.
-    pub fn from_file(bytes: &[u8], fleet: &str) -> Result<Held, Unreadable> {
+    pub fn from_file(bytes: &[u8], fleet: &str) -> Result<ResourceCache, CacheFileError> {
         let (digest, mut content) = bytes
             .strip_prefix(MAGIC)
-            .ok_or(Unreadable::Form)?
+            .ok_or(CacheFileError::Form)?
             .split_at_checked(DIGEST)
-            .ok_or(Unreadable::Damaged)?;
+            .ok_or(CacheFileError::Damaged)?;
         if Sha256::digest(content).as_slice() != digest {
-            return Err(Unreadable::Damaged);
+            return Err(CacheFileError::Damaged);
         }
-        let of = String::decode_length_delimited(&mut content).map_err(|_| Unreadable::Damaged)?;
+        let of = String::decode_length_delimited(&mut content).map_err(|_| CacheFileError::Damaged)?;
         if of != fleet {
-            return Err(Unreadable::OtherFleet);
+            return Err(CacheFileError::OtherFleet);
         }
-        let mut held = Held::default();
+        let mut held = ResourceCache::default();
         while !content.is_empty() {
             let of_type = DeltaDiscoveryResponse::decode_length_delimited(&mut content);
-            let of_type = of_type.map_err(|_| Unreadable::Damaged)?;
+            let of_type = of_type.map_err(|_| CacheFileError::Damaged)?;
             let Some(kind) = ResourceType::of_url(&of_type.type_url) else { continue };
             for resource in of_type.resources {
                 let body = resource.resource.map(|body| body.value).unwrap_or_default();
-                held.put(kind, &Received { name: resource.name, version: resource.version, body });
+                held.put(kind, &ReceivedResource { name: resource.name, version: resource.version, body });
             }
         }
         Ok(held)
@@ -148,11 +148,14 @@ impl Held {
 mod tests {
     use super::*;
 
-    fn held() -> Held {
-        let mut held = Held::default();
+    fn held() -> ResourceCache {
+        let mut held = ResourceCache::default();
         for (kind, name) in [(ResourceType::NativePort, "a"), (ResourceType::NativeSecret, "b")] {
-            let received =
-                Received { name: name.to_owned(), version: "1".to_owned(), body: b"content".to_vec() };
+            let received = ReceivedResource {
+                name: name.to_owned(),
+                version: "1".to_owned(),
+                body: b"content".to_vec(),
+            };
             held.put(kind, &received);
         }
         held
@@ -161,22 +164,29 @@ mod tests {
     #[test]
     fn a_cache_file_round_trips() {
         let file = held().to_file("site/web");
-        assert_eq!(Held::from_file(&file, "site/web"), Ok(held()));
-        assert_eq!(Held::from_file(&Held::default().to_file(""), ""), Ok(Held::default()));
+        assert_eq!(ResourceCache::from_file(&file, "site/web"), Ok(held()));
+        assert_eq!(
+            ResourceCache::from_file(&ResourceCache::default().to_file(""), ""),
+            Ok(ResourceCache::default())
+        );
     }
 
     #[test]
     fn a_truncated_or_corrupt_file_is_rejected() {
         let file = held().to_file("site/web");
-        assert_eq!(Held::from_file(&file, "site/other"), Err(Unreadable::OtherFleet));
-        assert_eq!(Held::from_file(b"", "site/web"), Err(Unreadable::Form));
+        assert_eq!(ResourceCache::from_file(&file, "site/other"), Err(CacheFileError::OtherFleet));
+        assert_eq!(ResourceCache::from_file(b"", "site/web"), Err(CacheFileError::Form));
         for length in MAGIC.len()..file.len() {
-            assert_eq!(Held::from_file(&file[..length], "site/web"), Err(Unreadable::Damaged), "{length}");
+            assert_eq!(
+                ResourceCache::from_file(&file[..length], "site/web"),
+                Err(CacheFileError::Damaged),
+                "{length}"
+            );
         }
         for at in MAGIC.len()..file.len() {
             let mut changed = file.clone();
             changed[at] ^= 1;
-            assert_eq!(Held::from_file(&changed, "site/web"), Err(Unreadable::Damaged), "{at}");
+            assert_eq!(ResourceCache::from_file(&changed, "site/web"), Err(CacheFileError::Damaged), "{at}");
         }
     }
 
@@ -186,7 +196,7 @@ mod tests {
         let before = now.clone();
         now.remove(ResourceType::NativePort, "a");
         assert_eq!(before, held());
-        let names = |held: &Held| held.of(ResourceType::NativePort).count();
+        let names = |held: &ResourceCache| held.of(ResourceType::NativePort).count();
         assert_eq!((names(&before), names(&now)), (1, 0));
         assert_eq!(now.versions()[&ResourceType::NativeSecret]["b"], "1");
     }

@@ -14,8 +14,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::connection::ConnectError;
-use super::{Client, Taker, Update, Versions};
-use crate::received::{Received, Refused, refusal};
+use super::{Client, Update, UpdateHandler, Versions};
+use crate::received::{ReceivedResource, RejectedResource, nack_message};
 use crate::resource::ResourceType;
 use crate::server::Node;
 use crate::{features, limits};
@@ -40,7 +40,7 @@ pub(super) enum StreamEnd {
 pub(super) async fn run_stream(
     channel: Channel,
     client: &Client,
-    handler: &mut impl Taker,
+    handler: &mut impl UpdateHandler,
     connected: &mut bool,
 ) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
@@ -101,20 +101,20 @@ fn describe(node: &Node, filters: FilterKinds) -> core::Node {
 /// Applies a response and returns its ACK or NACK.
 async fn handle_response(
     response: DeltaDiscoveryResponse,
-    handler: &mut impl Taker,
+    handler: &mut impl UpdateHandler,
 ) -> DeltaDiscoveryRequest {
     let bytes = response.encoded_len();
     let DeltaDiscoveryResponse { type_url, nonce, resources, removed_resources, .. } = response;
     let message = match ResourceType::of_url(&type_url) {
         Some(kind) => {
-            let changed = resources.into_iter().map(|resource| Received {
+            let changed = resources.into_iter().map(|resource| ReceivedResource {
                 name: resource.name,
                 version: resource.version,
                 body: resource.resource.map(|body| body.value).unwrap_or_default(),
             });
             let update = Update { kind, changed: changed.collect(), removed: removed_resources, bytes };
-            let refused: Vec<Refused> = handler.take(update).await;
-            (!refused.is_empty()).then(|| refusal(&refused))
+            let refused: Vec<RejectedResource> = handler.take(update).await;
+            (!refused.is_empty()).then(|| nack_message(&refused))
         }
         None => Some(format!("not subscribed to resources of type {type_url}")),
     };

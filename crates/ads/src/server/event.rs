@@ -49,7 +49,7 @@ impl fmt::Display for Node {
 
 /// The kinds of rejection that the server handles differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RefusalReason {
+pub enum NackReason {
     /// The content is invalid. It is not sent again until it changes.
     Invalid,
     /// A listener's address cannot be bound now. It is retried every few seconds.
@@ -99,7 +99,7 @@ pub enum Event {
         /// The rejected resource.
         resource: Arc<Resource>,
         /// The kind of rejection, which decides whether it is retried.
-        reason: RefusalReason,
+        reason: NackReason,
         /// The proxy's error message.
         message: Arc<str>,
     },

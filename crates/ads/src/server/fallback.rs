@@ -5,14 +5,14 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use prost::Message;
 
-use super::event::RefusalReason;
+use super::event::NackReason;
 use super::nack::Nack;
 use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
 /// The listener that was `sent`, without some access logs. `tried` is the fallback that `sent` was, if any.
 pub(crate) fn without_logs(sent: &Resource, nack: &Nack, tried: Option<&Fallback>) -> Option<Fallback> {
-    let listener = sent.listener.as_ref().filter(|_| nack.reason == RefusalReason::Invalid)?;
+    let listener = sent.listener.as_ref().filter(|_| nack.reason == NackReason::Invalid)?;
     let resource = listener.without_logs(&nack.message)?;
     let message = match tried {
         Some(Fallback::WithoutLogs(_, before)) => format!("{before}; {}", nack.message).into(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::event::RefusalReason;
+use super::event::NackReason;
 use crate::received;
 use crate::resource::Resource;
 
@@ -18,15 +18,15 @@ const LISTS: [(&str, &str); 3] = [
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Nack {
     pub(crate) resource: Arc<Resource>,
-    pub(crate) reason: RefusalReason,
+    pub(crate) reason: NackReason,
     pub(crate) message: Arc<str>,
 }
 
 impl Nack {
     pub(crate) fn new(resource: Arc<Resource>, message: &str) -> Nack {
         let reason = match message.contains("cannot bind") {
-            true => RefusalReason::CannotBind,
-            false => RefusalReason::Invalid,
+            true => NackReason::CannotBind,
+            false => NackReason::Invalid,
         };
         Nack { resource, reason, message: message.into() }
     }
@@ -77,7 +77,7 @@ mod tests {
         Arc::new(Resource::new(name.into(), &listener, Vec::new()))
     }
 
-    fn parsed(message: &str, names: &[&str]) -> Vec<(String, RefusalReason, String)> {
+    fn parsed(message: &str, names: &[&str]) -> Vec<(String, NackReason, String)> {
         let resources: Vec<_> = names.iter().map(|name| resource(name)).collect();
         let named = named(message, &resources).into_iter();
         named.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
@@ -89,10 +89,10 @@ mod tests {
         let bind =
             "Error adding/updating listener(s) b: cannot bind '127.0.0.1:80': Address already in use\n";
         let said = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
-        assert_eq!(parsed(bind, &["a", "b", "b2"]), [("b".to_owned(), RefusalReason::CannotBind, said)]);
+        assert_eq!(parsed(bind, &["a", "b", "b2"]), [("b".to_owned(), NackReason::CannotBind, said)]);
 
         let two = "Error adding/updating listener(s) x: no filter, or b: none\ny: no address\n";
-        let invalid = |name: &str, said: &str| (name.to_owned(), RefusalReason::Invalid, said.to_owned());
+        let invalid = |name: &str, said: &str| (name.to_owned(), NackReason::Invalid, said.to_owned());
         let both = [invalid("x", "no filter, or b: none"), invalid("y", "no address")];
         assert_eq!(parsed(two, &["y", "x", "z"]), both);
 

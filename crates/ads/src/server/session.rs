@@ -30,7 +30,7 @@ use envoy_types::pb::envoy::service::discovery::v3::{
 use envoy_types::pb::google::rpc::Status;
 use portcullis_model::FilterKinds;
 
-use super::event::{Generation, RefusalReason};
+use super::event::{Generation, NackReason};
 use super::nack::Nack;
 use super::references::{Reference, references};
 use super::subscription::{Batch, ChangeKind, Lookup, Nonce, Quarantined, Tables, TooManyNames};
@@ -174,7 +174,7 @@ impl Session {
             self.notices.push(SessionEvent::Applied(kind, applied));
         }
         for nack in nacks {
-            if nack.reason != RefusalReason::AccessLog {
+            if nack.reason != NackReason::AccessLog {
                 for reference in references(kind, &nack.resource) {
                     self.warming.remove(&reference);
                 }

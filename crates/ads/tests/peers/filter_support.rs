@@ -4,7 +4,9 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
-use portcullis_ads::{Audience, Node, Received, Refused, ResourceType, Server, Taker, Update, Versions};
+use portcullis_ads::{
+    Audience, Node, ReceivedResource, RejectedResource, ResourceType, Server, Update, UpdateHandler, Versions,
+};
 use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Endpoints,
     EndpointsKey, ExternalAuth, Filter, FilterKind, FilterKinds, Forward, HostPattern, Listener,
@@ -13,7 +15,7 @@ use portcullis_model::{
 };
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, TestCa};
-use portcullis_wire::{Assembly, NativeTranslator};
+use portcullis_wire::{ModelAssembler, NativeTranslator};
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{mpsc, watch};
@@ -90,22 +92,22 @@ fn server() -> Server {
     server
 }
 
-fn served(assembly: &mut Assembly) -> Option<Arc<Listener>> {
+fn served(assembly: &mut ModelAssembler) -> Option<Arc<Listener>> {
     assembly.model()?.ports.values().flat_map(|port| &port.listeners).next().cloned()
 }
 
 struct Proxy {
     filters: FilterKinds,
-    assembly: Assembly,
+    assembly: ModelAssembler,
     served: mpsc::UnboundedSender<Arc<Listener>>,
 }
 
-impl Taker for Proxy {
+impl UpdateHandler for Proxy {
     fn held(&mut self) -> Versions {
         Versions::new()
     }
 
-    async fn take(&mut self, update: Update) -> Vec<Refused> {
+    async fn take(&mut self, update: Update) -> Vec<RejectedResource> {
         assert_eq!(self.assembly.apply(update.kind, update.changed, &update.removed), []);
         served(&mut self.assembly).into_iter().for_each(|listener| self.served.send(listener).unwrap());
         Vec::new()
@@ -131,7 +133,7 @@ async fn received_by(server: &Server, filters: FilterKinds) -> Arc<Listener> {
         tls: watch::channel(Some(ca.client(&[]))).1,
     };
     let (served, mut listeners) = mpsc::unbounded_channel();
-    let mut proxy = Proxy { filters, assembly: Assembly::new(), served };
+    let mut proxy = Proxy { filters, assembly: ModelAssembler::new(), served };
     tokio::select! {
         ended = server.serve_tls(socket, watch::channel(Arc::new(tls.unwrap())).1, Arc::new(|_, _| true)) => panic!("{ended:?}"),
         never = client.run(&mut proxy) => match never {},
@@ -163,12 +165,12 @@ async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release
     let [opening, others @ ..] = ResourceType::NATIVE.map(request);
     let mut client = Client::open_with(unix(&path).await, opening).await.unwrap();
     others.into_iter().for_each(|request| client.send(request));
-    let mut assembly = Assembly::new();
+    let mut assembly = ModelAssembler::new();
     while served(&mut assembly).is_none() {
         let response = client.next().await.unwrap();
         client.acknowledge(&response);
         let resources = response.resources.into_iter();
-        let changed = resources.map(|one| Received {
+        let changed = resources.map(|one| ReceivedResource {
             name: one.name,
             version: one.version,
             body: one.resource.unwrap().value,

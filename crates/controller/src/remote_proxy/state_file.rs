@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_ads::Held;
+use portcullis_ads::ResourceCache;
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -24,12 +24,12 @@ const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct StateFile {
     file: PathBuf,
     fleet: Arc<str>,
-    newest: watch::Sender<Option<Held>>,
+    newest: watch::Sender<Option<ResourceCache>>,
     writing: JoinHandle<()>,
 }
 
 /// Sets the content of the file.
-pub(super) type Writer = watch::Sender<Option<Held>>;
+pub(super) type Writer = watch::Sender<Option<ResourceCache>>;
 
 impl StateFile {
     /// Spawns the task that writes the latest configuration.
@@ -47,7 +47,7 @@ impl StateFile {
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
-    pub(super) fn read(&self) -> Option<Held> {
+    pub(super) fn read(&self) -> Option<ResourceCache> {
         let file = self.file.display();
         let bytes = match std::fs::read(&self.file) {
             Ok(bytes) => bytes,
@@ -57,7 +57,7 @@ impl StateFile {
                 return None;
             }
         };
-        match Held::from_file(&bytes, &self.fleet) {
+        match ResourceCache::from_file(&bytes, &self.fleet) {
             Ok(held) => Some(held),
             Err(error) => {
                 tracing::error!(%file, "the saved configuration is unusable: {error}; waiting for a controller");
@@ -81,7 +81,7 @@ impl StateFile {
 }
 
 /// Writes the latest configuration until all senders are dropped.
-async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<Held>>) {
+async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<ResourceCache>>) {
     let mut failing = None;
     while latest.changed().await.is_ok() {
         let Some(held) = latest.borrow_and_update().clone() else { continue };
@@ -102,7 +102,7 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<O
 }
 
 /// Completes when all senders are dropped.
-async fn ended(latest: &watch::Receiver<Option<Held>>) {
+async fn ended(latest: &watch::Receiver<Option<ResourceCache>>) {
     let mut latest = latest.clone();
     while latest.changed().await.is_ok() {}
 }
@@ -129,10 +129,10 @@ mod tests {
         let state_file = StateFile::open(&folder.path().join("state"), "site/web").unwrap();
         assert_eq!(state_file.read(), None);
         let writer = state_file.writer();
-        let mut held = Held::default();
+        let mut held = ResourceCache::default();
         for version in ["1", "2"] {
             let (name, version) = ("a".to_owned(), version.to_owned());
-            let resource = portcullis_ads::Received { name, version, body: Vec::new() };
+            let resource = portcullis_ads::ReceivedResource { name, version, body: Vec::new() };
             held.put(portcullis_ads::ResourceType::NativePort, &resource);
             writer.send_replace(Some(held.clone()));
             tokio::task::yield_now().await;

@@ -4,18 +4,20 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use portcullis_ads::names::{address_of, listener as name_of};
-use portcullis_ads::{Held, Received, Refused, ResourceType, Taker, Update, Versions};
+use portcullis_ads::{
+    ReceivedResource, RejectedResource, ResourceCache, ResourceType, Update, UpdateHandler, Versions,
+};
 use portcullis_model::{BindAddress, Model};
 use portcullis_proxy::ProxyHandle;
-use portcullis_wire::Assembly;
+use portcullis_wire::ModelAssembler;
 
 use super::bindings::{self, Bindings};
 use super::state_file::Writer;
 
 /// Assembles received resources into a model and serves it.
 pub(super) struct Updates {
-    assembly: Assembly,
-    held: Held,
+    assembly: ModelAssembler,
+    held: ResourceCache,
     served: Option<Arc<Model>>,
     proxy: Arc<ProxyHandle>,
     bindings: Bindings,
@@ -25,16 +27,16 @@ pub(super) struct Updates {
 impl Updates {
     /// Starts with no resources.
     pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: Writer) -> Self {
-        let (assembly, held) = (Assembly::new(), Held::default());
+        let (assembly, held) = (ModelAssembler::new(), ResourceCache::default());
         Self { assembly, held, served: None, proxy, bindings, state_file }
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
     /// skipped.
-    pub(super) fn restore(&mut self, held: &Held) {
+    pub(super) fn restore(&mut self, held: &ResourceCache) {
         for kind in ResourceType::NATIVE {
-            let changed: Vec<Received> = held.of(kind).collect();
-            for Refused { name, why } in self.put(kind, changed, &[]) {
+            let changed: Vec<ReceivedResource> = held.of(kind).collect();
+            for RejectedResource { name, why } in self.put(kind, changed, &[]) {
                 tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
@@ -48,9 +50,14 @@ impl Updates {
     }
 
     /// Applies the changes to one resource type. Returns the resources that were rejected.
-    fn put(&mut self, kind: ResourceType, changed: Vec<Received>, removed: &[String]) -> Vec<Refused> {
+    fn put(
+        &mut self,
+        kind: ResourceType,
+        changed: Vec<ReceivedResource>,
+        removed: &[String],
+    ) -> Vec<RejectedResource> {
         removed.iter().for_each(|name| self.held.remove(kind, name));
-        let mut taken = Held::default();
+        let mut taken = ResourceCache::default();
         changed.iter().for_each(|resource| taken.put(kind, resource));
         let refused = self.assembly.apply(kind, changed, removed);
         // A rejected resource keeps its previous version.
@@ -82,7 +89,7 @@ impl Updates {
     }
 
     /// The bind errors of those `ports` that are in the current model.
-    async fn unbound(&self, ports: &[String]) -> Vec<Refused> {
+    async fn unbound(&self, ports: &[String]) -> Vec<RejectedResource> {
         let mut refused = Vec::new();
         for name in ports {
             let is_served = |address: &BindAddress| {
@@ -90,14 +97,17 @@ impl Updates {
             };
             let Some(address) = address_of(name).filter(is_served) else { continue };
             if let Some(failure) = self.bindings.failure(address).await {
-                refused.push(Refused { name: name.clone(), why: bindings::nack_message(address, &failure) });
+                refused.push(RejectedResource {
+                    name: name.clone(),
+                    why: bindings::nack_message(address, &failure),
+                });
             }
         }
         refused
     }
 }
 
-impl Taker for Updates {
+impl UpdateHandler for Updates {
     fn held(&mut self) -> Versions {
         // These ports came from the state file, before a controller was connected.
         let unbound: Vec<String> =
@@ -106,7 +116,7 @@ impl Taker for Updates {
         self.held.versions()
     }
 
-    async fn take(&mut self, update: Update) -> Vec<Refused> {
+    async fn take(&mut self, update: Update) -> Vec<RejectedResource> {
         let Update { kind, changed, removed, bytes } = update;
         let resources = changed.len() + removed.len();
         let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
@@ -121,7 +131,7 @@ impl Taker for Updates {
             self.forget_ports(&ports);
             refused.extend(unbound);
         }
-        for Refused { name, why } in &refused {
+        for RejectedResource { name, why } in &refused {
             tracing::warn!(?kind, name, "rejected a resource and kept its previous version: {why}");
         }
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);

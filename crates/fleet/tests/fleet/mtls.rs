@@ -4,11 +4,11 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portcullis_ads::{Audience, Authoriser, Event, Peer, Server};
 use portcullis_fleet::bootstrap::{Discovery, RemoteDiscovery};
 use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::host::{Envoy, Options};
 use portcullis_fleet::identity;
-use portcullis_xds::{Audience, Authoriser, Event, Peer, Server};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;

@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use portcullis_ads::ResourceType;
 use portcullis_envoy::{Snapshot, refused};
 use portcullis_fleet::bootstrap::runtime;
 use portcullis_model::Model;
-use portcullis_xds::{ResourceType, Settings, Translator};
+use portcullis_xds::{Settings, Translator};
 use serde_json::Value;
 
 use super::cases;

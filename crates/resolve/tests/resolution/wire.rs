@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use portcullis_ads::{ReceivedResource, ResourceType};
 use portcullis_model::{Certificate, Cluster, Model, Origin, Trust};
-use portcullis_xds::ResourceType;
-use portcullis_xds::native::{Assembly, NativeTranslator, Received};
+use portcullis_wire::{ModelAssembler, NativeTranslator};
 
 /// The proxies of each fleet, and those outside any fleet.
 #[derive(Default)]
@@ -16,7 +16,7 @@ pub(crate) struct Wire(BTreeMap<Option<Origin>, Proxy>);
 #[derive(Default)]
 struct Proxy {
     translator: NativeTranslator,
-    assembly: Assembly,
+    assembly: ModelAssembler,
     /// Versions of what was sent, by type and name.
     sent: BTreeMap<(ResourceType, String), String>,
     model: Arc<Model>,
@@ -71,7 +71,7 @@ impl Proxy {
                 let (name, version) = (resource.name.to_string(), resource.version.to_string());
                 gone.retain(|gone| *gone != name);
                 if self.sent.insert((kind, name.clone()), version.clone()).as_ref() != Some(&version) {
-                    changed.push(Received { name, version, body: resource.body.value.clone() });
+                    changed.push(ReceivedResource { name, version, body: resource.body.value.clone() });
                 }
             }
             gone.iter().for_each(|name| drop(self.sent.remove(&(kind, name.clone()))));

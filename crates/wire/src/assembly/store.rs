@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use portcullis_ads::{Received, Refused, ResourceType};
+use portcullis_ads::{ReceivedResource, RejectedResource, ResourceType};
 use portcullis_model::{BindAddress, Endpoints, Rule};
 
 use crate::body::{ClusterBody, ListenerBody, PortBody, Reference, RouteBody, Secret, SecretBody};
@@ -59,9 +59,9 @@ impl ResourceStore {
     pub(super) fn apply(
         &mut self,
         kind: ResourceType,
-        changed: Vec<Received>,
+        changed: Vec<ReceivedResource>,
         removed: &[String],
-    ) -> Vec<Refused> {
+    ) -> Vec<RejectedResource> {
         let outdated = self.is_partly_outdated();
         let refused = match kind {
             ResourceType::NativeSecret => self.secrets.apply(changed, removed, outdated, secret),
@@ -75,7 +75,10 @@ impl ResourceStore {
             ResourceType::NativePort => self.ports.apply(changed, removed, outdated, port),
             _ => {
                 let why = || format!("this proxy does not use resources of type {}", kind.url());
-                return changed.into_iter().map(|one| Refused { name: one.name, why: why() }).collect();
+                return changed
+                    .into_iter()
+                    .map(|one| RejectedResource { name: one.name, why: why() })
+                    .collect();
             }
         };
         if outdated && !self.is_partly_outdated() {
@@ -144,11 +147,11 @@ impl<T> Default for TypeStore<T> {
 impl<T: PartialEq> TypeStore<T> {
     fn apply(
         &mut self,
-        changed: Vec<Received>,
+        changed: Vec<ReceivedResource>,
         removed: &[String],
         outdated: bool,
         read: fn(&str, &[u8]) -> Result<T, String>,
-    ) -> Vec<Refused> {
+    ) -> Vec<RejectedResource> {
         self.received = true;
         for name in removed {
             self.outdated.remove(&**name);
@@ -161,8 +164,12 @@ impl<T: PartialEq> TypeStore<T> {
         changed.into_iter().filter_map(|received| self.take(received, read)).collect()
     }
 
-    fn take(&mut self, received: Received, read: fn(&str, &[u8]) -> Result<T, String>) -> Option<Refused> {
-        let Received { name, body, .. } = received;
+    fn take(
+        &mut self,
+        received: ReceivedResource,
+        read: fn(&str, &[u8]) -> Result<T, String>,
+    ) -> Option<RejectedResource> {
+        let ReceivedResource { name, body, .. } = received;
         let key: Reference = name.as_str().into();
         self.removed_names.remove(&key);
         let known = self.entries.entry(Arc::clone(&key)).or_default();
@@ -178,7 +185,7 @@ impl<T: PartialEq> TypeStore<T> {
                 if known.is_some() {
                     self.outdated.insert(key);
                 }
-                Some(Refused { name, why })
+                Some(RejectedResource { name, why })
             }
         }
     }
@@ -245,7 +252,7 @@ fn rule(name: &str, body: &[u8]) -> Result<Arc<Rule>, String> {
 
 fn listener(name: &str, body: &[u8]) -> Result<ListenerBody, String> {
     check_name(name, unsupported::decode_listener(body)?, |listener: &ListenerBody| {
-        Some(names::full(&listener.id()).into())
+        Some(names::listener_id(&listener.id()).into())
     })
 }
 

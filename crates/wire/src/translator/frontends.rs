@@ -72,7 +72,9 @@ impl Frontends {
 }
 
 fn port_body(port: &Port) -> PortBody {
-    PortBody { listeners: port.listeners.iter().map(|listener| names::full(&listener.id).into()).collect() }
+    PortBody {
+        listeners: port.listeners.iter().map(|listener| names::listener_id(&listener.id).into()).collect(),
+    }
 }
 
 fn encode_port(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resource> {
@@ -82,7 +84,7 @@ fn encode_port(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resou
 
 fn encoded(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
     let origins = vec![listener.id.owner.clone()];
-    let (kind, name) = (ResourceType::NativeListener, names::full(&listener.id).into());
+    let (kind, name) = (ResourceType::NativeListener, names::listener_id(&listener.id).into());
     if body.filters.is_empty() {
         return cbor::resource(kind, name, body, origins);
     }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ciborium::Value;
-use portcullis_ads::{Received, ResourceType, refusal};
+use portcullis_ads::{ReceivedResource, ResourceType, nack_message};
 use portcullis_model::{Action, FailureReason, ListenerFilters, Model, PathMatch, Rule, Target};
-use portcullis_wire::Assembly;
+use portcullis_wire::ModelAssembler;
 
 use super::models::{Typed, assembly, encoded, example, examples, is_complete};
 
@@ -27,15 +27,15 @@ fn fields(value: &mut Value, kind: ResourceType) -> &mut Vec<(Value, Value)> {
 }
 
 /// Replaces one field of a resource.
-fn with_field(resource: &Received, kind: ResourceType, field: &str, put: Value) -> Received {
+fn with_field(resource: &ReceivedResource, kind: ResourceType, field: &str, put: Value) -> ReceivedResource {
     let mut body = value(&resource.body);
     let fields = fields(&mut body, kind);
     fields.retain(|(name, _)| name.as_text() != Some(field));
     fields.push((Value::Text(field.to_owned()), put));
-    Received { body: bytes(&body), ..resource.clone() }
+    ReceivedResource { body: bytes(&body), ..resource.clone() }
 }
 
-fn of(resources: &[Typed], kind: ResourceType) -> &Received {
+fn of(resources: &[Typed], kind: ResourceType) -> &ReceivedResource {
     &resources.iter().find(|(of, _)| *of == kind).unwrap().1
 }
 
@@ -62,7 +62,7 @@ fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
     let resources = encoded(&model);
     let mut assembly = assembly(&resources);
     let before = assembly.model().unwrap();
-    let rules: Vec<&Received> =
+    let rules: Vec<&ReceivedResource> =
         resources.iter().filter(|(kind, _)| *kind == ResourceType::NativeRule).map(|(_, one)| one).collect();
     let undecodable = with_field(rules[0], ResourceType::NativeRule, "action", unknown());
     let good = with_field(rules[1], ResourceType::NativeRule, "retry", Value::Null);
@@ -70,7 +70,10 @@ fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
     assert_eq!(refused.iter().map(|one| &one.name).collect::<Vec<_>>(), [&rules[0].name]);
     assert!(refused[0].why.contains("teleport"), "{refused:?}");
     assert_eq!(assembly.model().unwrap().ports, before.ports);
-    assert_eq!(refusal(&refused), format!("Error in resource(s) {}: {}", refused[0].name, refused[0].why));
+    assert_eq!(
+        nack_message(&refused),
+        format!("Error in resource(s) {}: {}", refused[0].name, refused[0].why)
+    );
 }
 
 /// Everything else is served, and nothing waits for it.
@@ -82,7 +85,7 @@ fn a_resource_that_was_never_valid_affects_only_itself() {
             let Some(one) = resources.iter_mut().find(|(of, _)| *of == kind) else { continue };
             one.1.body = bytes(&unknown());
             let broken = one.1.name.clone();
-            let mut assembly = Assembly::new();
+            let mut assembly = ModelAssembler::new();
             let mut refused = BTreeSet::new();
             for kind in ResourceType::NATIVE {
                 let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
@@ -119,7 +122,7 @@ fn requests_to_an_undecodable_cluster_get_500() {
         .iter_mut()
         .filter(|(_, one)| one.name == cluster)
         .for_each(|(_, one)| one.body = bytes(&unknown()));
-    let mut assembly = Assembly::new();
+    let mut assembly = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
         let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
         assembly.apply(kind, of_kind.collect(), &[]);
@@ -146,15 +149,20 @@ fn a_corrupt_body_is_rejected() {
     let resources = encoded(&example("certificates.yaml"));
     for (kind, resource) in &resources {
         for end in 0..resource.body.len() {
-            let cut = Received { body: resource.body[..end].to_vec(), ..resource.clone() };
-            assert_eq!(Assembly::new().apply(*kind, vec![cut], &[]).len(), 1, "{} to {end}", resource.name);
+            let cut = ReceivedResource { body: resource.body[..end].to_vec(), ..resource.clone() };
+            assert_eq!(
+                ModelAssembler::new().apply(*kind, vec![cut], &[]).len(),
+                1,
+                "{} to {end}",
+                resource.name
+            );
         }
-        let longer = Received { body: [&resource.body[..], &[0]].concat(), ..resource.clone() };
-        assert_eq!(Assembly::new().apply(*kind, vec![longer], &[]).len(), 1, "{}", resource.name);
-        let other = Received { name: format!("{}0", resource.name), ..resource.clone() };
+        let longer = ReceivedResource { body: [&resource.body[..], &[0]].concat(), ..resource.clone() };
+        assert_eq!(ModelAssembler::new().apply(*kind, vec![longer], &[]).len(), 1, "{}", resource.name);
+        let other = ReceivedResource { name: format!("{}0", resource.name), ..resource.clone() };
         let named = *kind != ResourceType::NativeRoute;
         assert_eq!(
-            Assembly::new().apply(*kind, vec![other], &[]).len(),
+            ModelAssembler::new().apply(*kind, vec![other], &[]).len(),
             usize::from(named),
             "{}",
             resource.name
@@ -190,7 +198,7 @@ fn an_outdated_resource_does_not_wait_for_a_removed_one() {
     for name in ["quickstart", "certificates.yaml"] {
         let resources = encoded(&example(name));
         for (kind, outdated) in &resources {
-            let undecodable = Received { body: bytes(&unknown()), ..outdated.clone() };
+            let undecodable = ReceivedResource { body: bytes(&unknown()), ..outdated.clone() };
             for (of, gone) in resources.iter().filter(|(of, one)| (of, &one.name) != (kind, &outdated.name)) {
                 let mut assembly = assembly(&resources);
                 assembly.model().unwrap();
@@ -210,7 +218,7 @@ fn a_removed_resource_is_awaited_again_once_nothing_is_outdated() {
     let mut assembly = assembly(&resources);
     let (rule, cluster) =
         (of(&resources, ResourceType::NativeRule), of(&resources, ResourceType::NativeCluster));
-    let undecodable = Received { body: bytes(&unknown()), ..rule.clone() };
+    let undecodable = ReceivedResource { body: bytes(&unknown()), ..rule.clone() };
     assembly.apply(ResourceType::NativeRule, vec![undecodable], &[]);
     assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
     assembly.model().unwrap();
@@ -228,7 +236,7 @@ fn field<'v>(map: &'v mut Value, name: &str) -> &'v mut Value {
 fn edited_rule(edit: impl FnOnce(&mut Value)) -> [Arc<Rule>; 2] {
     let resources = encoded(&example("quickstart"));
     let (mut assembly, sent) = (assembly(&resources), of(&resources, ResourceType::NativeRule));
-    let served = |assembly: &mut Assembly| {
+    let served = |assembly: &mut ModelAssembler| {
         let model = assembly.model().unwrap();
         let routes =
             model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
@@ -237,7 +245,7 @@ fn edited_rule(edit: impl FnOnce(&mut Value)) -> [Arc<Rule>; 2] {
     };
     let (before, mut body) = (served(&mut assembly), value(&sent.body));
     edit(&mut body);
-    let edited = Received { body: bytes(&body), ..sent.clone() };
+    let edited = ReceivedResource { body: bytes(&body), ..sent.clone() };
     assert_eq!(assembly.apply(ResourceType::NativeRule, vec![edited], &[]), []);
     [before, served(&mut assembly)]
 }
@@ -286,7 +294,8 @@ fn a_listener_with_an_unknown_filter_responds_500() {
     assert_eq!(assembly.apply(kind, vec![edited], &[]), []);
     let model = assembly.model().unwrap();
     let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let listener = listeners.find(|listener| portcullis_ads::names::full(&listener.id) == name).unwrap();
+    let listener =
+        listeners.find(|listener| portcullis_ads::names::listener_id(&listener.id) == name).unwrap();
     assert!(
         matches!(&listener.filters, ListenerFilters::Fail(failure) if failure.status == 500),
         "{listener:?}"

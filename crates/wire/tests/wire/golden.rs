@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use ciborium::Value;
-use portcullis_ads::{Received, ResourceType};
+use portcullis_ads::{ReceivedResource, ResourceType};
 use serde::{Deserialize, Serialize};
 
 use super::models::{Typed, assembly, encoded, examples};
@@ -70,7 +70,7 @@ fn typed(golden: &Golden) -> Vec<Typed> {
     let typed = |(url, name, body): &(String, String, Value)| {
         let mut bytes = Vec::new();
         ciborium::into_writer(body, &mut bytes).unwrap();
-        let received = Received { name: name.clone(), version: String::new(), body: bytes };
+        let received = ReceivedResource { name: name.clone(), version: String::new(), body: bytes };
         (ResourceType::of_url(url).unwrap(), received)
     };
     golden.resources.iter().map(typed).collect()

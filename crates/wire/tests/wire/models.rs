@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use portcullis_ads::{Received, ResourceType, Snapshot};
+use portcullis_ads::{ReceivedResource, ResourceType, Snapshot};
 use portcullis_model::{ClusterKey, Model};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
-use portcullis_wire::{Assembly, NativeTranslator};
+use portcullis_wire::{ModelAssembler, NativeTranslator};
 
 /// A resource with its type.
-pub(crate) type Typed = (ResourceType, Received);
+pub(crate) type Typed = (ResourceType, ReceivedResource);
 
 /// The model of every example, by name.
 pub(crate) fn examples() -> Vec<(String, Arc<Model>)> {
@@ -40,13 +40,13 @@ pub(crate) fn encoded(model: &Arc<Model>) -> Vec<Typed> {
 }
 
 pub(crate) fn all(snapshot: &Snapshot) -> Vec<Typed> {
-    let typed = |kind| snapshot.of(kind).map(move |resource| (kind, Received::from(&**resource)));
+    let typed = |kind| snapshot.of(kind).map(move |resource| (kind, ReceivedResource::from(&**resource)));
     ResourceType::NATIVE.into_iter().flat_map(typed).collect()
 }
 
 /// An assembly that has received these resources, in one response per type.
-pub(crate) fn assembly(resources: &[Typed]) -> Assembly {
-    let mut assembly = Assembly::new();
+pub(crate) fn assembly(resources: &[Typed]) -> ModelAssembler {
+    let mut assembly = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
         let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
         assert_eq!(assembly.apply(kind, of_kind.collect(), &[]), []);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use portcullis_ads::{Received, ResourceType};
+use portcullis_ads::{ReceivedResource, ResourceType};
 use portcullis_model::Model;
-use portcullis_wire::Assembly;
+use portcullis_wire::ModelAssembler;
 use proptest::prelude::*;
 
 use super::models::{Typed, encoded, examples, is_complete};
@@ -15,10 +15,10 @@ static MODELS: LazyLock<Vec<(Arc<Model>, Vec<Typed>)>> = LazyLock::new(|| {
 });
 
 /// One addition, update or removal of a resource.
-type Change = (ResourceType, String, Option<Received>);
+type Change = (ResourceType, String, Option<ReceivedResource>);
 
 fn changes(from: &[Typed], to: &[Typed]) -> Vec<Change> {
-    let by_name = |all: &[Typed]| -> BTreeMap<(ResourceType, String), Received> {
+    let by_name = |all: &[Typed]| -> BTreeMap<(ResourceType, String), ReceivedResource> {
         all.iter().map(|(kind, one)| ((*kind, one.name.clone()), one.clone())).collect()
     };
     let (from, to) = (by_name(from), by_name(to));
@@ -40,7 +40,7 @@ proptest! {
         batch in 1..8_usize,
     ) {
         let models = &*MODELS;
-        let mut assembly = Assembly::new();
+        let mut assembly = ModelAssembler::new();
         let mut had: &[Typed] = &[];
         for (goal, order) in [one.get(models), other.get(models)].into_iter().zip(orders) {
             let mut changes = changes(had, &goal.1);
@@ -87,7 +87,7 @@ proptest! {
         prop_assume!(!backends.is_empty());
 
         let [mut following, mut oracle] = [(); 2].map(|()| {
-            let mut assembly = Assembly::new();
+            let mut assembly = ModelAssembler::new();
             for kind in ResourceType::NATIVE {
                 let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
                 assembly.apply(kind, of_kind.collect(), &[]);
@@ -99,7 +99,7 @@ proptest! {
             let (kind, one) = which.get(&backends).clone();
             let (changed, gone) = match how {
                 0 => (vec![], vec![one.name]),
-                1 => (vec![Received { body: Vec::new(), ..one }], vec![]),
+                1 => (vec![ReceivedResource { body: Vec::new(), ..one }], vec![]),
                 _ => (vec![one], vec![]),
             };
             following.apply(kind, changed.clone(), &gone);
@@ -117,7 +117,7 @@ proptest! {
 #[test]
 fn a_first_model_waits_for_every_type() {
     let (model, resources) = &MODELS[0];
-    let mut assembly = Assembly::new();
+    let mut assembly = ModelAssembler::new();
     for (number, kind) in ResourceType::NATIVE.into_iter().rev().enumerate() {
         assert!(assembly.model().is_none(), "after {number} types");
         let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());

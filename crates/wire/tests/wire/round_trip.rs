@@ -8,7 +8,7 @@ use portcullis_ads::ResourceType;
 use portcullis_model::{
     Certificate, Cluster, HashKey, HeaderName, LoadBalancer, Model, Route, Rule, TrafficPolicy,
 };
-use portcullis_wire::{Assembly, NativeTranslator};
+use portcullis_wire::{ModelAssembler, NativeTranslator};
 
 use super::models::{all, assembly, encoded, example, examples, is_complete, used_clusters};
 
@@ -72,7 +72,7 @@ fn private_keys_appear_only_in_secrets() {
 #[test]
 fn unchanged_parts_keep_their_allocation() {
     let mut model = Model::clone(&example("quickstart"));
-    let (mut translator, mut assembly) = (NativeTranslator::new(), Assembly::new());
+    let (mut translator, mut assembly) = (NativeTranslator::new(), ModelAssembler::new());
     let mut send = |model: &Model| {
         let snapshot = translator.update(&Arc::new(model.clone()));
         let resources = all(snapshot);

@@ -86,7 +86,7 @@ impl PortContext<'_> {
                 let table = l4::table(routes);
                 let chosen = l4::chosen(&table, &HostPattern::Any);
                 vec![FilterChain {
-                    name: names::full(&listener.id),
+                    name: names::listener_id(&listener.id),
                     filters: l4::connections(listener, chosen, self.upstreams),
                     ..FilterChain::default()
                 }]
@@ -96,7 +96,7 @@ impl PortContext<'_> {
 
     /// The chain for HTTPS. Without a certificate it closes connections, so that no broader listener gets them.
     fn https(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
-        let chain = named(names::full(&listener.id), &listener.hostname);
+        let chain = named(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
         let over = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
@@ -123,7 +123,7 @@ impl PortContext<'_> {
         let hostnames = routes.iter().flat_map(|route| &route.hostnames);
         let table = l4::table(routes);
         let chain = |pattern: &HostPattern| {
-            let name = format!("{}/{}", names::full(&listener.id), domain(pattern)?);
+            let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
             let filters = l4::connections(listener, l4::chosen(&table, pattern), self.upstreams);
             Some(finish(FilterChain { filters, ..named(name, pattern) }))
         };

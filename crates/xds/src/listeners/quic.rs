@@ -106,7 +106,7 @@ fn with_tls(
         pattern => domain(pattern).into_iter().collect(),
     };
     FilterChain {
-        name: names::full(&listener.id),
+        name: names::listener_id(&listener.id),
         filter_chain_match: Some(FilterChainMatch { server_names, ..FilterChainMatch::default() }),
         filters: vec![manager],
         transport_socket: Some(transport_socket("envoy.transport_sockets.quic", &transport)),

@@ -150,7 +150,8 @@ fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
 fn the_client_certificate_follows_a_backends_tls_settings() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
-    let presented = Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
+    let presented =
+        Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
     model.ports.insert(address(1), Port { listeners: vec![Arc::new(presented)].into() }.into());
     let own = certificate(2);
     for tls in [None, Some(tls(None)), Some(tls(Some(&own))), Some(tls(None)), None] {

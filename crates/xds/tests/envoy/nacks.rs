@@ -6,13 +6,13 @@ use envoy_types::pb::envoy::config::cluster::v3::Cluster;
 use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
-use portcullis_ads::{Event, RefusalReason, ResourceType};
+use portcullis_ads::{Event, NackReason, ResourceType};
 
 use crate::fixture::{self, Backend, Fixture};
 use crate::resources::{SnapshotBuilder, cluster, endpoints, free_port, listener, routes};
 
 /// The type, name, reason and error message of each rejection.
-fn rejected(events: &[Event]) -> Vec<(ResourceType, String, RefusalReason, String)> {
+fn rejected(events: &[Event]) -> Vec<(ResourceType, String, NackReason, String)> {
     let rejection = |event: &Event| match event {
         Event::Refused { kind, resource, reason, message, .. } => {
             Some((*kind, resource.name.to_string(), *reason, message.to_string()))
@@ -36,7 +36,7 @@ async fn an_invalid_listener_is_rejected_alone() {
     let poisoned = Listener { filter_chains: Vec::new(), ..listener("web3", ports[3], "routes") };
     let generation = fixture.publish(&snapshot.clone().put(ResourceType::Listener, "web3", &poisoned));
     let events = fixture.settled(generation).await;
-    let [(ResourceType::Listener, name, RefusalReason::Invalid, message)] = &rejected(&events)[..] else {
+    let [(ResourceType::Listener, name, NackReason::Invalid, message)] = &rejected(&events)[..] else {
         panic!("{events:?}")
     };
     assert_eq!(name, "web3");
@@ -63,7 +63,7 @@ async fn a_port_in_use_is_reported_and_retried() {
     let generation =
         fixture.publish(&snapshot.listener("taken", taken, "routes").listener("free", free, "routes"));
     let events = fixture.settled(generation).await;
-    let [(ResourceType::Listener, name, RefusalReason::CannotBind, message)] = &rejected(&events)[..] else {
+    let [(ResourceType::Listener, name, NackReason::CannotBind, message)] = &rejected(&events)[..] else {
         panic!("{events:?}")
     };
     assert_eq!((name.as_str(), message.contains("Address already in use")), ("taken", true), "{message}");

@@ -8,10 +8,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::time::SystemTime;
 
+use portcullis_ads::{Event, NackReason, ResourceCache, ResourceType};
 use portcullis_e2e::{Backend, Portcullis, http, manifests, ports};
 use portcullis_fleet::authority::Authority;
 use portcullis_testkit::wait_for;
-use portcullis_xds::{Event, Held, RefusalReason, ResourceType};
 
 use controller::Controller;
 use home::ProxyFiles;
@@ -56,7 +56,7 @@ fn a_proxy_follows_the_controller_and_keeps_serving_without_it() {
     let published = controller.publish(FLEET, &site(port, &two));
     wait_for("the change is served", || ask(port).filter(|who| who == "two"));
     wait_for("the change is kept", || {
-        let kept = Held::from_file(&fs::read(home.cache()).ok()?, FLEET).ok()?;
+        let kept = ResourceCache::from_file(&fs::read(home.cache()).ok()?, FLEET).ok()?;
         (kept.versions() == published).then_some(())
     });
     assert_eq!(fs::metadata(home.cache()).unwrap().permissions().mode() & 0o777, 0o600);
@@ -167,7 +167,7 @@ fn a_port_that_cannot_be_bound_is_nacked_and_retried() {
         }
         _ => None,
     });
-    assert_eq!(reason, RefusalReason::CannotBind);
+    assert_eq!(reason, NackReason::CannotBind);
     assert_eq!(words, format!("cannot bind {name}: Address already in use"));
     drop(taken);
     controller.hear(|event| match event {

@@ -188,9 +188,11 @@ fn error_text(kind: ResourceType, names: &[String]) -> String {
         ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", said.join(", ")),
         ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", said.join("\n")),
         native if native.engine() == Engine::Native => {
-            let rejected =
-                |name: &String| received::Refused { name: name.clone(), why: "it is bad".to_owned() };
-            received::refusal(&names.iter().map(rejected).collect::<Vec<_>>())
+            let rejected = |name: &String| received::RejectedResource {
+                name: name.clone(),
+                why: "it is bad".to_owned(),
+            };
+            received::nack_message(&names.iter().map(rejected).collect::<Vec<_>>())
         }
         _ => "it is bad".to_owned(),
     }

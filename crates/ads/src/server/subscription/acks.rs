@@ -8,7 +8,7 @@ use super::{Nonce, Subscription};
 use crate::limits;
 use crate::recovery::{Fallback, NackOutcome};
 use crate::resource::Resource;
-use crate::server::event::RefusalReason;
+use crate::server::event::NackReason;
 use crate::server::fallback;
 use crate::server::nack::{self, Nack};
 
@@ -58,7 +58,7 @@ impl Subscription {
                         }) => {
                             applied.push(Arc::clone(rejected));
                             let (resource, message) = (Arc::clone(rejected), Arc::clone(message));
-                            lacking.push(Nack { resource, reason: RefusalReason::AccessLog, message });
+                            lacking.push(Nack { resource, reason: NackReason::AccessLog, message });
                         }
                         Some(_) => {} // a fallback was accepted, so the rejection stands
                     }
@@ -222,7 +222,7 @@ impl Subscription {
         });
         let before = self.quarantined.get(name).and_then(|quarantine| quarantine.last_good.clone());
         let last_good = taken.or(before.filter(|last_good| !is_rejected(last_good)));
-        let retry = (nack.reason == RefusalReason::CannotBind).then(|| now + limits::BIND_RETRY);
+        let retry = (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY);
         let (rejected, fallback) = (Arc::clone(&nack.resource), Fallback::LastGood);
         self.quarantined.insert(Arc::clone(name), Quarantine { rejected, last_good, fallback, retry });
     }

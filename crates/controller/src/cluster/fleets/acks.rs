@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_ads::names::address_of;
-use portcullis_ads::{Event, Generation, Node, RefusalReason, Resource, ResourceType, Snapshot};
+use portcullis_ads::{Event, Generation, NackReason, Node, Resource, ResourceType, Snapshot};
 use portcullis_api::ObjectKey;
 use portcullis_store::{BindFailure, BindOutcome, Change, Report, ReportKey};
 
@@ -184,11 +184,11 @@ impl Proxy {
         self.applied.insert(Arc::clone(&resource.name), Arc::clone(&resource.version));
     }
 
-    fn refuse(&mut self, resource: &Resource, reason: RefusalReason, message: &Arc<str>) {
+    fn refuse(&mut self, resource: &Resource, reason: NackReason, message: &Arc<str>) {
         let failure = match reason {
-            RefusalReason::CannotBind => crate::reconciler::cause(&bind_failure(message)),
-            RefusalReason::Invalid => BindFailure::Refused,
-            RefusalReason::AccessLog => return, // the listener still serves
+            NackReason::CannotBind => crate::reconciler::cause(&bind_failure(message)),
+            NackReason::Invalid => BindFailure::Refused,
+            NackReason::AccessLog => return, // the listener still serves
         };
         let refused = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
         self.refused.insert(Arc::clone(&resource.name), refused);

@@ -186,7 +186,9 @@ impl MockEnvoy {
             }
             self.sent += 1;
             match self.rejects(&variant, all.len()) {
-                Some(error_message) => assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue),
+                Some(error_message) => {
+                    assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue)
+                }
                 None => {
                     served(&variant);
                     self.has = Some(Arc::clone(&variant));
@@ -231,16 +233,13 @@ fn one_edited_rule_is_dropped_alone() {
     envoy.settle(&mut rules, &all, |_| {});
     assert_eq!(envoy.sent, 2, "it is the only candidate, and its first replacement is accepted");
     assert_eq!(rules.unreported(), None);
-    let reported: Vec<_> = rules.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
+    let reported: Vec<_> =
+        rules.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
     assert_eq!(reported, [(id(7), "no: ")]);
     all[30] = RuleKind::Good(1);
     envoy.sent = 0;
     envoy.settle(&mut rules, &all, |_| {});
-    assert_eq!(
-        (envoy.sent, envoy.version()),
-        (1, Some(&expected(&all))),
-        "a dropped rule is not sent again"
-    );
+    assert_eq!((envoy.sent, envoy.version()), (1, Some(&expected(&all))), "a dropped rule is not sent again");
     all[7] = RuleKind::Good(2);
     envoy.settle(&mut rules, &all, |_| {});
     assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&all).version), BTreeSet::new()));
@@ -306,8 +305,11 @@ fn a_protected_candidate_responds_500_until_it_is_tested() {
         let mut served = Vec::new();
         envoy.settle(&mut rules, &all, |variant| served.push(Arc::clone(&variant.version)));
         let waiting = before.get(2).copied().unwrap_or(RuleKind::Absent);
-        let forms =
-            [[waiting, RuleKind::Failing], [RuleKind::Failing, RuleKind::Failing], [RuleKind::Failing, RuleKind::Protected]];
+        let forms = [
+            [waiting, RuleKind::Failing],
+            [RuleKind::Failing, RuleKind::Failing],
+            [RuleKind::Failing, RuleKind::Protected],
+        ];
         let forms = forms.map(|[third, last]| Arc::clone(&table(&[all[0], all[1], third, last]).version));
         assert_eq!((served.first(), served.last()), (forms.first(), forms.last()));
         assert!(served.iter().all(|version| forms.contains(version)), "{served:?}");

@@ -4,11 +4,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portcullis_ads::{Audience, Event, Peer, ResourceType, Server, Versions};
 use portcullis_e2e::files::model;
 use portcullis_fleet::authority::{Authority, Issued};
 use portcullis_fleet::identity;
-use portcullis_xds::native::NativeTranslator;
-use portcullis_xds::{Audience, Event, Peer, ResourceType, Server, Versions};
+use portcullis_wire::NativeTranslator;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -56,7 +56,7 @@ impl Controller {
         let serving = server.clone();
         let (_, tls) = watch::channel(config(own, authority));
         runtime.spawn(async move {
-            let authoriser = Arc::new(|peer: &Peer, node: &portcullis_xds::Node| {
+            let authoriser = Arc::new(|peer: &Peer, node: &portcullis_ads::Node| {
                 let Peer::Certified(chain) = peer else { return false };
                 identity::speaks_for(&chain[0], &node.cluster)
             });

@@ -9,7 +9,7 @@ use super::super::client::{Client, ReplyMode};
 use super::super::fixtures::{POISON, Resources, poisoned, snapshot};
 use crate::limits;
 use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes, Secret};
-use crate::server::event::RefusalReason;
+use crate::server::event::NackReason;
 use crate::server::version::VersionedSnapshot;
 
 /// A client that has not received anything yet, with this world published.
@@ -273,7 +273,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
     });
     assert_eq!(
         said.unwrap(),
-        (RefusalReason::CannotBind, "cannot bind '0.0.0.0:80': Address already in use".to_owned())
+        (NackReason::CannotBind, "cannot bind '0.0.0.0:80': Address already in use".to_owned())
     );
     assert_eq!(next(&mut client), None);
     assert_eq!(client.session.wake(), Some(client.now + limits::BIND_RETRY));

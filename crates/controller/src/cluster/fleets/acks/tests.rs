@@ -50,7 +50,7 @@ impl Rig {
         self.handle_event(&Event::Applied { node: node(id), kind: ResourceType::Listener, resources })
     }
 
-    fn refuse(&mut self, id: &str, flavour: &str, reason: RefusalReason, message: &str) -> Vec<String> {
+    fn refuse(&mut self, id: &str, flavour: &str, reason: NackReason, message: &str) -> Vec<String> {
         let (resource, message) = (resource(flavour), message.into());
         self.handle_event(&Event::Refused {
             node: node(id),
@@ -107,7 +107,7 @@ fn a_pending_update_keeps_the_listener_bound() {
     rig.connect("one");
     rig.apply("one", "a");
     assert_eq!(rig.publish(2, "b"), NOTHING);
-    assert_eq!(rig.refuse("one", "b", RefusalReason::Invalid, "no"), NOTHING);
+    assert_eq!(rig.refuse("one", "b", NackReason::Invalid, "no"), NOTHING);
     assert_eq!(rig.publish(3, "c"), NOTHING);
     assert_eq!(rig.apply("one", "c"), NOTHING);
 }
@@ -120,12 +120,9 @@ fn a_nack_of_the_first_version_is_reported() {
     rig.connect("one");
     rig.connect("two");
     rig.apply("one", "a");
-    assert_eq!(rig.refuse("two", "a", RefusalReason::Invalid, "no"), ["Refused: no"]);
+    assert_eq!(rig.refuse("two", "a", NackReason::Invalid, "no"), ["Refused: no"]);
     let message = "cannot bind '0.0.0.0:80': Permission denied";
-    assert_eq!(
-        rig.refuse("two", "a", RefusalReason::CannotBind, message),
-        [format!("NotPermitted: {message}")]
-    );
+    assert_eq!(rig.refuse("two", "a", NackReason::CannotBind, message), [format!("NotPermitted: {message}")]);
     assert_eq!(rig.apply("two", "a"), ["bound"]);
 }
 
