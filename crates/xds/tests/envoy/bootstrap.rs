@@ -5,7 +5,7 @@ use portcullis_xds::{BootstrapChange, PatchOperation, changed_bootstrap};
 use serde_json::{Value, json};
 
 fn default() -> Value {
-    Options::new("local", "local", "").usual_bootstrap()
+    Options::new("local", "local", "").canonical_bootstrap()
 }
 
 /// Applies a change to the default bootstrap, and checks that a real Envoy accepts the result.
