@@ -187,7 +187,7 @@ pub(crate) fn bind_failure(message: &str) -> BindFailure {
         ("Permission denied", BindFailure::NoPermission),
         ("Cannot assign requested address", BindFailure::NotLocal),
     ];
-    let found = known.into_iter().find(|(message, _)| message.contains(message));
+    let found = known.into_iter().find(|(text, _)| message.contains(text));
     found.map_or_else(|| BindFailure::Other(message.to_owned()), |(_, failure)| failure)
 }
 
