@@ -70,7 +70,7 @@ impl RouterStep {
             [_, ..] if request.upgrade().is_some() => &[], // a tunnel cannot be mirrored
             mirrors => mirrors,
         };
-        mirrors.iter().filter(move |(_, share)| share.takes(random())).map(|(service, _)| *service)
+        mirrors.iter().filter(move |(_, share)| share.samples(random())).map(|(service, _)| *service)
     }
 
     /// The head of a mirrored request: the client's, as modified by this step.

@@ -26,7 +26,7 @@ impl HeaderName {
     /// Whether the header is hop-by-hop or frames the message (RFC 9110 §7.6.1, RFC 9112 §6). Only the sender
     /// writes those; filters cannot.
     #[must_use]
-    pub fn is_the_senders(&self) -> bool {
+    pub fn is_hop_by_hop_or_framing(&self) -> bool {
         matches!(
             &*self.0,
             "connection"

@@ -16,12 +16,14 @@ mod access_log;
 mod backend_tls_defaults;
 mod certificate;
 mod cluster;
+mod deprecated;
 mod filters;
 mod header;
 mod hostname;
 mod key_type;
 mod l4_route;
 mod listener;
+mod listener_options;
 mod matching;
 mod origin;
 mod path;
@@ -39,7 +41,6 @@ mod tls;
 mod topology;
 mod traffic_policy;
 mod trust;
-mod tuning;
 mod upstream_scope;
 mod upstream_tls;
 
@@ -55,6 +56,7 @@ pub use certificate::{Certificate, CertificateError};
 pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,
 };
+pub use deprecated::*;
 pub use filters::{
     AuthProtocol, Compression, ContentCoding, Cors, ExternalAuth, Filter, FilterChain, FilterKind,
     FilterKinds, FilterMove, FilterOrder, FilterPlace, HeaderModifier, Listed, ListenerFilters, Mirror,
@@ -66,6 +68,10 @@ pub use hostname::{HostPattern, HostRank, Hostname};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
 pub use listener::{Listener, ListenerChange, ListenerId, ListenerProtocol, Port, RouteOrder};
+pub use listener_options::{
+    Exposition, ListenerOptions, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
+    SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
+};
 pub use matching::{CallMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
@@ -85,10 +91,6 @@ pub use tls::{
 pub use topology::{Hints, Locality, Selection};
 pub use traffic_policy::{HashKey, LoadBalancer, TrafficPolicy};
 pub use trust::{CaBundle, CaError, CaSet};
-pub use tuning::{
-    Exposition, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler, Share, SpanNames, Statistics,
-    Tag, Tracer, Tracing, Tuning,
-};
 pub use upstream_scope::UpstreamScope;
 pub use upstream_tls::{SubjectName, Trust, UpstreamName, UpstreamTls};
 

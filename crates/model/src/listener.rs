@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     AccessLog, BackendTlsDefaults, Certificate, Difference, HostPattern, L4Route, L4Routes, ListenerFilters,
-    Origin, Route, SharedList, TlsServer, Transport, Tuning,
+    ListenerOptions, Origin, Route, SharedList, TlsServer, Transport,
 };
 
 /// The listeners that share one address, port and transport. They differ in protocol or hostname.
@@ -57,7 +57,7 @@ impl Port {
 
     /// Whether HTTP/3 is served at this port number.
     #[must_use]
-    pub fn speaks_quic(&self) -> bool {
+    pub fn serves_http3(&self) -> bool {
         self.listeners.iter().any(|listener| matches!(listener.protocol, ListenerProtocol::Http3(_)))
     }
 }
@@ -87,8 +87,8 @@ pub struct Listener {
     /// Its access logs.
     pub access_logs: Arc<[AccessLog]>,
     /// Filter order, metrics and tracing.
-    #[serde(skip_serializing_if = "Tuning::is_usual")]
-    pub tuning: Arc<Tuning>,
+    #[serde(skip_serializing_if = "ListenerOptions::is_default")]
+    pub tuning: Arc<ListenerOptions>,
     /// The attached HTTPRoutes, in no particular order. L4 routes are in `protocol`.
     pub routes: SharedList<Route>,
     /// The GRPCRoutes attached to it, in no particular order. gRPC calls try these first; nothing else does.

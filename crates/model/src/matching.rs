@@ -77,12 +77,12 @@ impl CallMatch {
 
     /// Whether a canonical path matches. Without a service and a method, every path does.
     #[must_use]
-    pub fn takes(&self, path: &str) -> bool {
+    pub fn matches(&self, path: &str) -> bool {
         if self.service.is_none() && self.method.is_none() {
             return true;
         }
         let fits = |wanted: &Option<ValueMatch>, name: &str| {
-            wanted.as_ref().is_none_or(|wanted| wanted.takes(name.as_bytes()))
+            wanted.as_ref().is_none_or(|wanted| wanted.matches(name.as_bytes()))
         };
         CallMatch::split(path)
             .is_some_and(|(service, method)| fits(&self.service, service) && fits(&self.method, method))
@@ -122,7 +122,7 @@ pub enum ValueMatch {
 impl ValueMatch {
     /// Whether a value matches.
     #[must_use]
-    pub fn takes(&self, value: &[u8]) -> bool {
+    pub fn matches(&self, value: &[u8]) -> bool {
         match self {
             ValueMatch::Exact(text) => text.as_bytes() == value,
             ValueMatch::Regex(pattern) => pattern.matches(value),
@@ -156,11 +156,11 @@ mod tests {
     fn an_unset_service_or_method_matches_any() {
         let exact = |text: &str| Some(ValueMatch::Exact(text.into()));
         let service = CallMatch { service: exact("a.C"), method: None };
-        assert!(service.takes("/a.C/Get") && !service.takes("/a.D/Get") && !service.takes("/a.C"));
+        assert!(service.matches("/a.C/Get") && !service.matches("/a.D/Get") && !service.matches("/a.C"));
         let method = CallMatch { service: None, method: exact("Get") };
-        assert!(method.takes("/a.C/Get") && !method.takes("/a.C/get"));
-        assert!(CallMatch::default().takes("/anything"));
+        assert!(method.matches("/a.C/Get") && !method.matches("/a.C/get"));
+        assert!(CallMatch::default().matches("/anything"));
         let pattern = CallMatch { service: Pattern::new("a\\..*").ok().map(ValueMatch::Regex), method: None };
-        assert!(pattern.takes("/a.C/Get") && !pattern.takes("/b.a.C/Get"));
+        assert!(pattern.matches("/a.C/Get") && !pattern.matches("/b.a.C/Get"));
     }
 }

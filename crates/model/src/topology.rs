@@ -52,7 +52,7 @@ impl Selection {
         }
         let fits = |selection: Selection, hints: fn(&Hints) -> &[Arc<str>]| {
             ready().all(|endpoint| !hints(&endpoint.hints).is_empty())
-                && ready().any(|endpoint| selection.takes(endpoint, at))
+                && ready().any(|endpoint| selection.includes(endpoint, at))
         };
         if fits(Selection::SameNode, |hints| &hints.nodes) {
             Selection::SameNode
@@ -65,7 +65,7 @@ impl Selection {
 
     /// Whether an endpoint is selected.
     #[must_use]
-    pub fn takes(self, endpoint: &Endpoint, at: &Locality) -> bool {
+    pub fn includes(self, endpoint: &Endpoint, at: &Locality) -> bool {
         let names = |hints: &[Arc<str>], place: &Option<Arc<str>>| {
             place.as_ref().is_some_and(|place| hints.contains(place))
         };
@@ -147,7 +147,7 @@ mod tests {
             let at = Locality { zone: zone.map(name), node: node.map(name) };
             let endpoints = endpoints(given);
             let selection = Selection::of(&endpoints, &at);
-            let taken = endpoints.endpoints.iter().filter(|endpoint| selection.takes(endpoint, &at));
+            let taken = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, &at));
             let taken: BTreeSet<EndpointAddress> = taken.map(|endpoint| endpoint.address.clone()).collect();
             prop_assert_eq!(taken, oracle(&endpoints, &at));
         }

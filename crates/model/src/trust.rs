@@ -155,7 +155,7 @@ impl CaSet {
     /// Whether a certificate is byte for byte one of these and valid at `now`, in seconds since the Unix epoch. It
     /// is then trusted regardless of its issuer.
     #[must_use]
-    pub fn names_itself(&self, leaf: &[u8], now: i64) -> bool {
+    pub fn is_pinned(&self, leaf: &[u8], now: i64) -> bool {
         let same = self.certificates().find(|ca| *ca.der == *leaf);
         same.is_some_and(|ca| (ca.valid.0..=ca.valid.1).contains(&now))
     }
@@ -227,9 +227,9 @@ mod tests {
         let set = CaSet::new(vec![bundle]).unwrap();
         assert_eq!(set.roots().len(), 1);
         assert_eq!(set.authorities().collect::<Vec<_>>(), [&authority.der]);
-        assert!(set.names_itself(&leaf.der, 1_750_000_000));
-        assert!(!set.names_itself(&leaf.der, i64::MAX), "no certificate is valid for ever");
-        assert!(!set.names_itself(&CertAndKey::self_signed(&["a.test"]).der, 1_750_000_000));
+        assert!(set.is_pinned(&leaf.der, 1_750_000_000));
+        assert!(!set.is_pinned(&leaf.der, i64::MAX), "no certificate is valid for ever");
+        assert!(!set.is_pinned(&CertAndKey::self_signed(&["a.test"]).der, 1_750_000_000));
         assert!(CaSet::new(Vec::new()).is_none());
     }
 }

@@ -68,7 +68,7 @@ impl<T> Candidate<T> {
     /// Whether a path matches this candidate's gRPC service and method.
     pub(crate) fn matches_call(&self, path: &str) -> bool {
         self.matched().is_some_and(|matched| match &matched.path {
-            PathMatch::Call(call) => call.takes(path),
+            PathMatch::Call(call) => call.matches(path),
             _ => false,
         })
     }

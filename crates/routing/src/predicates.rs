@@ -36,7 +36,7 @@ pub(crate) fn unmet<'t, H: HeaderSource + ?Sized>(
 }
 
 fn header_fits<H: HeaderSource + ?Sized>(wanted: &HeaderMatch, headers: &H) -> bool {
-    with_header(headers, &wanted.name, |value| wanted.value.takes(value)) == Some(true)
+    with_header(headers, &wanted.name, |value| wanted.value.matches(value)) == Some(true)
 }
 
 /// Calls `inspect` with a header's value, if present. Repeated fields are joined with commas (RFC 9110 §5.3).

@@ -120,6 +120,6 @@ fn path_fits(wanted: &PathMatch, path: &str) -> bool {
             Some(rest) => prefix.is_empty() || rest.is_empty() || rest.starts_with('/'),
             None => false,
         },
-        PathKey::Call(call) => call.takes(path),
+        PathKey::Call(call) => call.matches(path),
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn assignment(endpoints: &Endpoints, at: &Locality) -> ClusterLoadAss
 /// The endpoints that a proxy in this locality uses.
 pub(crate) fn chosen(endpoints: &Endpoints, at: &Locality) -> Vec<LbEndpoint> {
     let selection = Selection::of(endpoints, at);
-    let chosen = endpoints.endpoints.iter().filter(|endpoint| selection.takes(endpoint, at));
+    let chosen = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, at));
     chosen.map(|endpoint| lb_endpoint(&endpoint.address, endpoints.key.transport)).collect()
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn samples(
     let mut seen = HashSet::new();
     let bound = model.ports.iter().filter(move |(address, _)| is_bound(**address));
     // HTTP/3 serves the same rules as TCP, and a listener is the same on all its addresses.
-    let ports = bound.filter(|(address, port)| !(address.transport == Transport::Udp && port.speaks_quic()));
+    let ports = bound.filter(|(address, port)| !(address.transport == Transport::Udp && port.serves_http3()));
     let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
     ports.flat_map(move |(address, port)| {
         let number = address.port.saturating_add(port_offset);

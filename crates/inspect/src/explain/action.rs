@@ -153,7 +153,7 @@ fn view(
 pub(super) fn endpoint_views(endpoints: &Endpoints, at: &Locality) -> Vec<EndpointView> {
     let selection = Selection::of(endpoints, at);
     let view = |endpoint: &Endpoint| {
-        let used = selection.takes(endpoint, at);
+        let used = selection.includes(endpoint, at);
         let (state, nearer) = match (endpoint.state, selection) {
             (EndpointState::Draining, _) => ("draining", None),
             (EndpointState::Ready, Selection::SameNode) => ("ready", Some(Nearer::Node)),

@@ -73,7 +73,7 @@ impl Cors {
             Origins::Any => true,
             Origins::Matching(patterns) => {
                 let parts = std::str::from_utf8(origin).ok().and_then(parts);
-                parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.takes(parts)))
+                parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))
             }
         }
     }
@@ -94,7 +94,7 @@ impl OriginPattern {
         Some(OriginPattern { scheme: scheme.into(), host, port })
     }
 
-    fn takes(&self, (scheme, host, port): (&str, &str, u16)) -> bool {
+    fn matches(&self, (scheme, host, port): (&str, &str, u16)) -> bool {
         let end = |suffix: &str| host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
         self.port == port
             && self.scheme.eq_ignore_ascii_case(scheme)

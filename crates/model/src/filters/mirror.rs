@@ -36,7 +36,7 @@ impl MirrorShare {
 
     /// Whether a request is sampled, given a uniformly distributed `random`.
     #[must_use]
-    pub fn takes(self, random: u64) -> bool {
+    pub fn samples(self, random: u64) -> bool {
         random % u64::from(self.denominator.max(1)) < u64::from(self.numerator)
     }
 }
@@ -49,9 +49,9 @@ mod tests {
     #[test]
     fn the_sampled_fraction_is_exact() {
         let taken = |numerator, denominator| {
-            (0..1000).filter(|random| MirrorShare { numerator, denominator }.takes(*random)).count()
+            (0..1000).filter(|random| MirrorShare { numerator, denominator }.samples(*random)).count()
         };
         assert_eq!([taken(0, 100), taken(42, 100), taken(5, 1000), taken(7, 7)], [0, 420, 5, 1000]);
-        assert!((0..10).all(|random| MirrorShare::ALL.takes(random)));
+        assert!((0..10).all(|random| MirrorShare::ALL.samples(random)));
     }
 }

@@ -91,7 +91,7 @@ impl Builder {
                 let gateway = GatewayTls::of(listener);
                 WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
-            quic: representatives.speaks_quic(),
+            quic: representatives.serves_http3(),
             clear: representatives
                 .listeners
                 .iter()

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Cors, Filter, FilterMove, FilterPlace, Listed, Model, Origins, Port, Tuning};
+use portcullis_model::{
+    Cors, Filter, FilterMove, FilterPlace, Listed, ListenerOptions, Model, Origins, Port,
+};
 
 use crate::auth::{answering, auth, telling};
 use crate::compression::compression;
@@ -12,7 +14,7 @@ use crate::support::{Gateway, Rules, Running};
 fn moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
     let name = |short: &str| Arc::from(format!("envoy.filters.http.{short}"));
     let filter_order = vec![FilterMove { filter: name(filter), place: FilterPlace::Before(name(before)) }];
-    let options = Arc::new(Tuning { filter_order, ..Tuning::default() });
+    let options = Arc::new(ListenerOptions { filter_order, ..ListenerOptions::default() });
     let mut model = model.clone();
     for port in model.ports.values_mut() {
         let listeners = port.listeners.iter().cloned().map(|mut listener| {

@@ -57,7 +57,7 @@ pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec
 pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     let can_be_sent = |header: &SinkHeader| {
         HeaderName::new(header.name.as_str())
-            .is_some_and(|name| !name.is_the_senders() && name.as_str() != "host")
+            .is_some_and(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host")
             && HeaderValue::new(header.value.as_bytes()).is_some()
     };
     let wrong = |Collector { path, headers, .. }| {

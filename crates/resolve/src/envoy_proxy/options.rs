@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::RequestIdTracing;
-use portcullis_model::{RequestIdUse, Statistics, Tuning};
+use portcullis_model::{ListenerOptions, RequestIdUse, Statistics};
 
 use super::effect::FieldEffect;
 use super::process::ProcessConfig;
@@ -17,13 +17,13 @@ use crate::view::View;
 
 /// The options for the proxies that serve a Gateway. If those proxies serve other Gateways too, all must have the
 /// same settings, because listeners share filters and metrics.
-pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<Tuning> {
+pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
     let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,
         Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
         _ => false,
     };
-    let (spec, mut tuning) = (&config.spec, Tuning::default());
+    let (spec, mut tuning) = (&config.spec, ListenerOptions::default());
     // Each field checked here represents the group of fields that have the same effect.
     if takes_effect("filterOrder") {
         tuning.filter_order = filter_order::of(spec);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily, MergeType};
 use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{Object, ObjectKey};
-use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, RouteOrder, Tuning};
+use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, ListenerOptions, RouteOrder};
 
 use super::parameters::of_gateway;
 use super::{access_logs, options, upstream_tls};
@@ -97,7 +97,7 @@ pub(crate) struct Settings {
     /// The access logs for requests, connections and UDP flows.
     pub(crate) access_logs: Arc<[AccessLog]>,
     /// Filter order, metrics and tracing.
-    pub(crate) tuning: Arc<Tuning>,
+    pub(crate) tuning: Arc<ListenerOptions>,
 }
 
 impl Query for SettingsOf {

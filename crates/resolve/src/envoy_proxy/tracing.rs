@@ -10,7 +10,9 @@ use portcullis_api::envoy_proxy::telemetry::tracing::{
 };
 use portcullis_api::http_filter::Fraction;
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{FormatString, HeaderName, Sampler, Share, SpanNames, Tag, Tracer, Tracing};
+use portcullis_model::{
+    FormatString, HeaderName, Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing,
+};
 
 use super::access_logs;
 use super::collectors::{self, tracing_protocol};
@@ -39,9 +41,9 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> 
             .service_name
             .clone()
             .unwrap_or_else(|| format!("{}.{}", gateway.name, gateway.namespace).into()),
-        client_share: share(written.client_sampling_fraction.as_ref()).unwrap_or(Share::NONE),
+        client_share: share(written.client_sampling_fraction.as_ref()).unwrap_or(SamplingFraction::NONE),
         random_share: random(written),
-        overall_share: share(written.overall_sampling_fraction.as_ref()).unwrap_or(Share::ALL),
+        overall_share: share(written.overall_sampling_fraction.as_ref()).unwrap_or(SamplingFraction::ALL),
         tags: tags(written),
         span_names: written.span_name.as_ref().and_then(|names| {
             let request = FormatString::new(&names.client).ok()?;
@@ -54,13 +56,13 @@ fn is_supported(written: &api::Tracing, engine: &Capabilities) -> bool {
     engine.every_telemetry_format || written.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
-fn share(fraction: Option<&Fraction>) -> Option<Share> {
-    fraction.and_then(|fraction| Share::new(fraction.numerator, fraction.denominator))
+fn share(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
+    fraction.and_then(|fraction| SamplingFraction::new(fraction.numerator, fraction.denominator))
 }
 
-fn random(written: &api::Tracing) -> Share {
-    let rate = written.sampling_rate.and_then(|rate| Share::new(rate, 100));
-    rate.or_else(|| share(written.sampling_fraction.as_ref())).unwrap_or(Share::ALL)
+fn random(written: &api::Tracing) -> SamplingFraction {
+    let rate = written.sampling_rate.and_then(|rate| SamplingFraction::new(rate, 100));
+    rate.or_else(|| share(written.sampling_fraction.as_ref())).unwrap_or(SamplingFraction::ALL)
 }
 
 fn tracer(provider: &TracingProvider) -> Option<Tracer> {
@@ -94,8 +96,9 @@ pub(super) fn headers(written: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
 }
 
 fn sampler(written: &api::Sampler) -> Option<Sampler> {
-    let ratio = || Sampler::ByTraceId(share(written.sampling_percentage.as_ref()).unwrap_or(Share::ALL));
-    let never = || Sampler::ByTraceId(Share::NONE);
+    let ratio =
+        || Sampler::ByTraceId(share(written.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL));
+    let never = || Sampler::ByTraceId(SamplingFraction::NONE);
     let by_parent = |otherwise| Sampler::ByParent(Box::new(otherwise));
     Some(match &written.sampler_type {
         SamplerType::AlwaysOn => Sampler::AlwaysOn,

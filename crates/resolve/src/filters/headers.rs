@@ -57,9 +57,9 @@ fn of_request(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError>
 
 /// Removes hop-by-hop and framing headers, which no filter can change, with a warning for each.
 fn end_to_end(ctx: &mut Context<'_>, mut modifier: HeaderModifier) -> HeaderModifier {
-    let set = modifier.set.extract_if(.., |(name, _)| name.is_the_senders()).map(|(name, _)| name);
-    let add = modifier.add.extract_if(.., |(name, _)| name.is_the_senders()).map(|(name, _)| name);
-    let remove = modifier.remove.extract_if(.., |name| name.is_the_senders());
+    let set = modifier.set.extract_if(.., |(name, _)| name.is_hop_by_hop_or_framing()).map(|(name, _)| name);
+    let add = modifier.add.extract_if(.., |(name, _)| name.is_hop_by_hop_or_framing()).map(|(name, _)| name);
+    let remove = modifier.remove.extract_if(.., |name| name.is_hop_by_hop_or_framing());
     for name in set.chain(add).chain(remove) {
         let message =
             format!("header {} is a hop-by-hop or framing header and cannot be modified", name.as_str());

@@ -179,7 +179,7 @@ impl Query for GroupPorts {
             let served = view.get(&Total(PortsOf { gateways }));
             for (&(port, transport), here) in &served.sum {
                 // A UDP port has either one listener or only QUIC listeners, so the first one decides.
-                let is_quic = transport == Transport::Udp && here.port.speaks_quic();
+                let is_quic = transport == Transport::Udp && here.port.serves_http3();
                 let here = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(here);
                 ports.insert(BindAddress { ip, port, transport }, Arc::clone(&here.port));
             }

@@ -9,7 +9,7 @@ use super::served::{listener_name, named_backend};
 /// non-default options.
 pub(super) fn tuning(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let tuned = listeners.filter(|listener| !listener.tuning.is_usual());
+    let tuned = listeners.filter(|listener| !listener.tuning.is_default());
     let told = |tuning| serde_json::to_value(tuning).unwrap_or_default();
     tuned.map(|listener| (listener_name(&listener.id), told(&*listener.tuning))).collect()
 }

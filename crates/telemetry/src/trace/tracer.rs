@@ -95,8 +95,8 @@ impl<C> Tracer<C> {
             (None, None) => {
                 let Tracing { client_share, random_share, overall_share, .. } = self.config;
                 let is_forced =
-                    head.fields.get(b"x-client-trace-id").is_some() && client_share.takes(random());
-                (is_forced || random_share.takes(random())) && overall_share.takes(random())
+                    head.fields.get(b"x-client-trace-id").is_some() && client_share.samples(random());
+                (is_forced || random_share.samples(random())) && overall_share.samples(random())
             }
         };
         let own = SpanContext { trace, span: random().max(1), sampled };
@@ -147,7 +147,7 @@ fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool 
     match sampler {
         Sampler::AlwaysOn => true,
         // Only the last seven bytes of a trace ID are guaranteed to be random.
-        Sampler::ByTraceId(share) => share.takes((trace as u64) << 8),
+        Sampler::ByTraceId(share) => share.samples((trace as u64) << 8),
         Sampler::ByParent(otherwise) => {
             parent.map_or_else(|| samples(otherwise, trace, None), |it| it.sampled)
         }

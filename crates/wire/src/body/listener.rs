@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{
     AccessLog, BackendTlsDefaults, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId,
-    ListenerProtocol, Origin, RouteOrder, TlsOptions, TlsServer, Tuning,
+    ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsOptions, TlsServer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -26,8 +26,8 @@ pub(crate) struct ListenerBody {
     pub(crate) backend_tls: Option<Arc<BackendTlsDefaults>>,
     pub(crate) route_order: RouteOrder,
     pub(crate) access_logs: Arc<[AccessLog]>,
-    #[serde(default, skip_serializing_if = "Tuning::is_usual")]
-    pub(crate) tuning: Arc<Tuning>,
+    #[serde(default, skip_serializing_if = "ListenerOptions::is_default")]
+    pub(crate) tuning: Arc<ListenerOptions>,
 }
 
 /// A listener's protocol. Without TLS settings, its handshakes fail.

@@ -15,7 +15,7 @@ use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use envoy_types::pb::envoy::r#type::v3::{FractionalPercent, Percent};
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Listener, Sampler, Share, Tag, Tracer, Tracing};
+use portcullis_model::{Listener, Sampler, SamplingFraction, Tag, Tracer, Tracing};
 use prost::{Message, Name};
 
 use crate::routes::Upstreams;
@@ -44,7 +44,7 @@ pub(super) fn of(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Opt
     })
 }
 
-fn percent(share: Share) -> Percent {
+fn percent(share: SamplingFraction) -> Percent {
     Percent { value: share.percent() }
 }
 
@@ -127,7 +127,7 @@ fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig 
     }
 }
 
-fn millionths(share: Share) -> FractionalPercent {
+fn millionths(share: SamplingFraction) -> FractionalPercent {
     const OF_A_PERCENT: f64 = 10_000.0;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 0 to a million")]
     let numerator = (share.percent() * OF_A_PERCENT).round() as u32;

@@ -56,7 +56,7 @@ pub(crate) fn is_grpc_call() -> HeaderMatcher {
 
 /// Requires a non-empty service and method, if the rule's expressions would also match empty ones.
 fn has_names(call: &CallMatch) -> Option<HeaderMatcher> {
-    let takes_empty = call.service.iter().chain(&call.method).any(|name| name.takes(b""));
+    let takes_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
     takes_empty.then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
 }
 

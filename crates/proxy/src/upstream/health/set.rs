@@ -89,7 +89,7 @@ impl EndpointSet {
         let selection = Selection::of(endpoints, at);
         let mut known = std::mem::take(&mut state.members).into_iter().peekable();
         let members = endpoints.endpoints.iter().map(|endpoint| {
-            let (used, address) = (selection.takes(endpoint, at), &endpoint.address);
+            let (used, address) = (selection.includes(endpoint, at), &endpoint.address);
             while known.next_if(|member| member.health.address < *address).is_some() {} // both are in order
             match known.next_if(|member| member.health.address == *address) {
                 Some(member) => Member { used, state: endpoint.state, ..member },

@@ -40,7 +40,7 @@ impl Verifier {
 
     fn is_given(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> bool {
         let Trust::Given(given) = &self.tls.trust else { return false };
-        i64::try_from(now.as_secs()).is_ok_and(|now| given.names_itself(leaf, now))
+        i64::try_from(now.as_secs()).is_ok_and(|now| given.is_pinned(leaf, now))
     }
 }
 

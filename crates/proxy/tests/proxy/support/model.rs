@@ -251,7 +251,7 @@ impl Gateway {
             if !all.listeners.iter().any(carried) {
                 continue;
             }
-            let port = if all.speaks_quic() {
+            let port = if all.serves_http3() {
                 Arc::new(all)
             } else {
                 Arc::new(Port {

@@ -37,7 +37,7 @@ fn takes(expression: &str, text: &str) -> bool {
 fn meant(name: &str, value: &ValueMatch, query: &str) -> bool {
     let mut parameters = query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
     let first = parameters.find(|(raw, _)| decoded(raw).eq(name.bytes()));
-    first.is_some_and(|(_, raw)| value.takes(&decoded(raw).collect::<Vec<_>>()))
+    first.is_some_and(|(_, raw)| value.matches(&decoded(raw).collect::<Vec<_>>()))
 }
 
 proptest! {

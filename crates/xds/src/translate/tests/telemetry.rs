@@ -1,13 +1,15 @@
 //! Envoy-only telemetry settings appear in the right resources.
 
-use portcullis_model::{Sampler, Share, SpanNames, Statistics, Tag, Tracer, Tracing, Tuning};
+use portcullis_model::{
+    ListenerOptions, Sampler, SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
+};
 use serde_json::{Value, json};
 
 use super::*;
 
 /// The first port's connection manager, the clusters and the virtual hosts as JSON, for a model with these
 /// settings.
-fn as_json(translator: &mut Translator, tuning: Tuning) -> [Value; 3] {
+fn as_json(translator: &mut Translator, tuning: ListenerOptions) -> [Value; 3] {
     let mut model = model();
     let tuned = Listener { tuning: Arc::new(tuning), ..Listener::clone(&listener(1, "/a")) };
     model.ports = [(address(1), Port { listeners: vec![Arc::new(tuned)].into() }.into())].into();
@@ -30,12 +32,13 @@ fn tracing() -> Tracing {
         tracer: Tracer::OpenTelemetry {
             headers: vec![(portcullis_model::HeaderName::new("x-key").expect("a valid value"), "k".into())],
             attributes: [("b".into(), "2".into()), ("a".into(), "1".into())].into(),
-            sampler: Share::new(1, 8).map(|share| Sampler::ByParent(Box::new(Sampler::ByTraceId(share)))),
+            sampler: SamplingFraction::new(1, 8)
+                .map(|share| Sampler::ByParent(Box::new(Sampler::ByTraceId(share)))),
         },
         service_name: "shop".into(),
-        client_share: Share::NONE,
-        random_share: Share::new(1, 4).expect("a valid value"),
-        overall_share: Share::ALL,
+        client_share: SamplingFraction::NONE,
+        random_share: SamplingFraction::new(1, 4).expect("a valid value"),
+        overall_share: SamplingFraction::ALL,
         tags: [("path".into(), Tag::Formatted(format("%REQ(:PATH)%")))].into(),
         span_names: Some(SpanNames { request: format("served"), attempt: format("tried") }),
     }
@@ -45,7 +48,7 @@ fn tracing() -> Tracing {
 #[test]
 fn traces_go_to_a_cluster() {
     let mut translator = Translator::new(Settings::default());
-    let tuning = Tuning { tracing: Some(tracing()), ..Tuning::default() };
+    let tuning = ListenerOptions { tracing: Some(tracing()), ..ListenerOptions::default() };
     let [manager, clusters, _] = as_json(&mut translator, tuning);
     let name = "http1:Service/default/Service-5:80";
     let percent = |value: f64| json!({ "value": value });
@@ -74,7 +77,7 @@ fn traces_go_to_a_cluster() {
     let is_there =
         |clusters: &Value| clusters.as_array().is_some_and(|all| all.iter().any(|one| one["name"] == name));
     assert!(is_there(&clusters));
-    let [manager, clusters, _] = as_json(&mut translator, Tuning::default());
+    let [manager, clusters, _] = as_json(&mut translator, ListenerOptions::default());
     assert_eq!(manager.get("tracing"), None);
     assert!(!is_there(&clusters));
 }
@@ -88,10 +91,11 @@ fn statistics_are_configured_on_clusters_and_virtual_hosts() {
             clusters.as_array().and_then(|all| all.iter().find(|one| one["name"] != names::NO_ENDPOINTS));
         cluster.and_then(|one| one.get("track_cluster_stats").cloned())
     };
-    let [_, clusters, hosts] = as_json(&mut translator, Tuning::default());
+    let [_, clusters, hosts] = as_json(&mut translator, ListenerOptions::default());
     assert_eq!((counted(&clusters), hosts[0].get("virtual_clusters")), (None, None));
     let statistics = Statistics { hosts: true, endpoints: true, sizes: true, calls: true };
-    let [manager, clusters, hosts] = as_json(&mut translator, Tuning { statistics, ..Tuning::default() });
+    let [manager, clusters, hosts] =
+        as_json(&mut translator, ListenerOptions { statistics, ..ListenerOptions::default() });
     let all = json!({ "per_endpoint_stats": true, "request_response_sizes": true });
     assert_eq!(counted(&clusters), Some(all));
     assert_eq!(hosts[0]["virtual_clusters"][0]["name"], hosts[0]["name"]);

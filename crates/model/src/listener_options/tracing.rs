@@ -18,11 +18,11 @@ pub struct Tracing {
     /// The proxy's service name.
     pub service_name: Arc<str>,
     /// The sampled fraction of requests for which the client asks for a trace.
-    pub client_share: Share,
+    pub client_share: SamplingFraction,
     /// The sampled fraction of requests without a sampling decision.
-    pub random_share: Share,
+    pub random_share: SamplingFraction,
     /// The fraction that is kept of all requests sampled otherwise.
-    pub overall_share: Share,
+    pub overall_share: SamplingFraction,
     /// Custom span tags.
     pub tags: BTreeMap<Arc<str>, Tag>,
     /// Custom span names.
@@ -60,7 +60,7 @@ pub enum Sampler {
     /// Samples everything.
     AlwaysOn,
     /// Samples a fraction, by trace ID.
-    ByTraceId(Share),
+    ByTraceId(SamplingFraction),
     /// Follows the parent span's decision, and uses this sampler for root spans.
     ByParent(Box<Sampler>),
 }
@@ -68,27 +68,27 @@ pub enum Sampler {
 /// A fraction from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Share {
+pub struct SamplingFraction {
     numerator: u32,
     denominator: u32,
 }
 
-impl Share {
+impl SamplingFraction {
     /// All.
-    pub const ALL: Share = Share { numerator: 1, denominator: 1 };
+    pub const ALL: SamplingFraction = SamplingFraction { numerator: 1, denominator: 1 };
     /// None.
-    pub const NONE: Share = Share { numerator: 0, denominator: 1 };
+    pub const NONE: SamplingFraction = SamplingFraction { numerator: 0, denominator: 1 };
 
     /// `None` if the fraction exceeds 1 or the denominator is 0.
     #[must_use]
-    pub fn new(numerator: u32, denominator: u32) -> Option<Share> {
-        (denominator > 0 && numerator <= denominator).then_some(Share { numerator, denominator })
+    pub fn new(numerator: u32, denominator: u32) -> Option<SamplingFraction> {
+        (denominator > 0 && numerator <= denominator).then_some(SamplingFraction { numerator, denominator })
     }
 
     /// Whether a uniformly distributed number falls within the fraction.
     #[must_use]
-    pub fn takes(self, lot: u64) -> bool {
-        (u128::from(lot) * u128::from(self.denominator)) >> 64 < u128::from(self.numerator)
+    pub fn samples(self, random: u64) -> bool {
+        (u128::from(random) * u128::from(self.denominator)) >> 64 < u128::from(self.numerator)
     }
 
     /// In percent.
@@ -128,17 +128,19 @@ mod tests {
 
     #[test]
     fn a_fraction_is_at_most_one() {
-        assert_eq!(Share::new(1, 8).map(Share::percent), Some(12.5));
-        assert_eq!(Share::new(0, 100), Some(Share { numerator: 0, denominator: 100 }));
-        assert_eq!(Share::new(2, 1), None);
-        assert_eq!(Share::new(0, 0), None);
+        assert_eq!(SamplingFraction::new(1, 8).map(SamplingFraction::percent), Some(12.5));
+        assert_eq!(SamplingFraction::new(0, 100), Some(SamplingFraction { numerator: 0, denominator: 100 }));
+        assert_eq!(SamplingFraction::new(2, 1), None);
+        assert_eq!(SamplingFraction::new(0, 0), None);
     }
 
     #[test]
     fn the_sampled_range_is_proportional_to_the_fraction() {
-        let taken = |share: Share| [0, u64::MAX / 4, u64::MAX / 4 + 1, u64::MAX].map(|lot| share.takes(lot));
-        assert_eq!(taken(Share::NONE), [false; 4]);
-        assert_eq!(taken(Share::new(1, 4).unwrap()), [true, true, false, false]);
-        assert_eq!(taken(Share::ALL), [true; 4]);
+        let taken = |share: SamplingFraction| {
+            [0, u64::MAX / 4, u64::MAX / 4 + 1, u64::MAX].map(|random| share.samples(random))
+        };
+        assert_eq!(taken(SamplingFraction::NONE), [false; 4]);
+        assert_eq!(taken(SamplingFraction::new(1, 4).unwrap()), [true, true, false, false]);
+        assert_eq!(taken(SamplingFraction::ALL), [true; 4]);
     }
 }

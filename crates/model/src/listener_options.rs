@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use log_service::{LogService, LogServiceKind};
 pub use metric_sink::MetricSink;
-pub use tracing::{Sampler, Share, SpanNames, Tag, Tracer, Tracing};
+pub use tracing::{Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing};
 
 use crate::{AccessLog, ClusterKey, FilterMove};
 
@@ -16,7 +16,7 @@ use crate::{AccessLog, ClusterKey, FilterMove};
 /// have the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Tuning {
+pub struct ListenerOptions {
     /// Changes to the default filter order, applied one by one.
     pub filter_order: Vec<FilterMove>,
     /// Optional metrics.
@@ -32,11 +32,11 @@ pub struct Tuning {
     pub request_id: RequestIdUse,
 }
 
-impl Tuning {
+impl ListenerOptions {
     /// Whether nothing is set.
     #[must_use]
-    pub fn is_usual(&self) -> bool {
-        *self == Tuning::default()
+    pub fn is_default(&self) -> bool {
+        *self == ListenerOptions::default()
     }
 
     /// The clusters that its telemetry, and these logs, are sent to.

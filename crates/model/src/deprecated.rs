@@ -1,0 +1,86 @@
+//! The names of the first release, for code that still uses them.
+
+use crate::{
+    CaSet, CallMatch, Endpoint, HeaderName, ListenerOptions, Locality, MirrorShare, Port, SamplingFraction,
+    Selection, ValueMatch,
+};
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ListenerOptions`")]
+pub type Tuning = ListenerOptions;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `SamplingFraction`")]
+pub type Share = SamplingFraction;
+
+impl CaSet {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_pinned`")]
+    pub fn names_itself(&self, leaf: &[u8], now: i64) -> bool {
+        self.is_pinned(leaf, now)
+    }
+}
+
+impl CallMatch {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `matches`")]
+    pub fn takes(&self, path: &str) -> bool {
+        self.matches(path)
+    }
+}
+
+impl HeaderName {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_hop_by_hop_or_framing`")]
+    pub fn is_the_senders(&self) -> bool {
+        self.is_hop_by_hop_or_framing()
+    }
+}
+
+impl ListenerOptions {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `is_default`")]
+    pub fn is_usual(&self) -> bool {
+        self.is_default()
+    }
+}
+
+impl MirrorShare {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `samples`")]
+    pub fn takes(self, random: u64) -> bool {
+        self.samples(random)
+    }
+}
+
+impl Port {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `serves_http3`")]
+    pub fn speaks_quic(&self) -> bool {
+        self.serves_http3()
+    }
+}
+
+impl SamplingFraction {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `samples`")]
+    pub fn takes(self, random: u64) -> bool {
+        self.samples(random)
+    }
+}
+
+impl Selection {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `includes`")]
+    pub fn takes(self, endpoint: &Endpoint, at: &Locality) -> bool {
+        self.includes(endpoint, at)
+    }
+}
+
+impl ValueMatch {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `matches`")]
+    pub fn takes(&self, value: &[u8]) -> bool {
+        self.matches(value)
+    }
+}
