@@ -218,7 +218,7 @@ impl Catalog {
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let of_files = self.diagnostics.values().flatten();
         let mut all: Vec<Diagnostic> = of_files.chain(self.duplicates.values().flatten()).cloned().collect();
-        portcullis_api::unread::check_targets(&mut all, self.served.iter());
+        portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all
     }

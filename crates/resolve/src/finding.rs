@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portcullis_api::status::{Condition, ConditionReason, ConditionStatus, ConditionType};
-use portcullis_api::{Diagnostic, FieldPath, ObjectKey, recent};
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, intern::intern};
 
 use crate::causes::Cause;
 
@@ -69,10 +69,9 @@ impl Conditions {
         reason: &str,
         message: impl Into<Arc<str>>,
     ) {
-        let (Ok(condition_type), Ok(reason)) = (
-            ConditionType::new(recent::shared(condition_type)),
-            ConditionReason::new(recent::shared(reason)),
-        ) else {
+        let (Ok(condition_type), Ok(reason)) =
+            (ConditionType::new(intern(condition_type)), ConditionReason::new(intern(reason)))
+        else {
             debug_assert!(false, "{condition_type} or {reason} is no valid name");
             return;
         };
@@ -82,7 +81,7 @@ impl Conditions {
             observed_generation: Some(self.generation),
             last_transition_time: None,
             reason,
-            message: recent::shared(&message.into()),
+            message: intern(&message.into()),
         });
     }
 

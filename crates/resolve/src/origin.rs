@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::names::Namespace;
-use portcullis_api::{Kind, ObjectKey, recent};
+use portcullis_api::{Kind, ObjectKey, intern::intern};
 use portcullis_model::Origin;
 
 /// The model's name for an object.
@@ -12,7 +12,7 @@ pub(crate) fn origin(key: &ObjectKey) -> Origin {
 }
 
 fn kind_name(kind: Kind) -> Arc<str> {
-    recent::shared(kind.as_str())
+    intern(kind.as_str())
 }
 
 /// The namespace of a reference, which defaults to that of the referring object.

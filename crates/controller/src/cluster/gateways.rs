@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
 use portcullis_api::status::{ConditionStatus, condition_status};
-use portcullis_cluster::addresses::{AddressAllocator, AddressPool, follow_published, node_addresses};
+use portcullis_cluster::addresses::{AddressAllocator, AddressPool, node_addresses, watch_published};
 use portcullis_cluster::{Client, ClusterIpTracker, Observation, ServiceWriter};
 use portcullis_resolve::Status;
 use portcullis_store::{Change, ChangeSet, Report, Store};
@@ -47,7 +47,7 @@ impl Gateways {
             (None, true) => node_addresses(),
         };
         let published = config.publish_service.as_ref().map(|service| {
-            follow_published(client.clone(), (&service.namespace, &service.name), node.clone())
+            watch_published(client.clone(), (&service.namespace, &service.name), node.clone())
         });
         let services = (!has_fleets).then(|| ServiceWriter::new(client, ours(), leading.clone()));
         Self { allocator, published, node, in_cluster: ClusterIpTracker::new(ours()), services, leading }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portcullis_api::Kind;
-use portcullis_cluster::addresses::shown;
+use portcullis_cluster::addresses::status_addresses;
 use portcullis_cluster::{Batch, ConnectOptions, Feed, Observation, ProblemSubject, ReadProblem};
 use portcullis_controller::{FatalError, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
@@ -75,7 +75,7 @@ async fn initial_sync(access: &ConnectOptions) -> Result<Batch, FatalError> {
 
 /// The addresses in a Gateway's status, which the controller allocated.
 fn allotted(seen: &Observation) -> Option<Change> {
-    let addresses = shown(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
+    let addresses = status_addresses(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
     (!addresses.is_empty()).then(|| Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
 }
 

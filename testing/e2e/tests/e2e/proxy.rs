@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use portcullis_ads::{Event, NackReason, ResourceCache, ResourceType};
 use portcullis_e2e::{Backend, Portcullis, http, manifests, ports};
-use portcullis_fleet::authority::Authority;
+use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_testkit::wait_for;
 
 use controller::Controller;
@@ -19,8 +19,8 @@ use home::ProxyFiles;
 /// The fleet that the proxies belong to.
 const FLEET: &str = "default/web";
 
-fn authority() -> Authority {
-    Authority::new(SystemTime::now()).unwrap()
+fn authority() -> CertificateAuthority {
+    CertificateAuthority::new(SystemTime::now()).unwrap()
 }
 
 /// A Gateway at a port, and the route to a backend.

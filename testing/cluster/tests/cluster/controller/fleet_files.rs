@@ -8,7 +8,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use portcullis_cluster_testing::controller::CLASS;
-use portcullis_fleet::authority::Authority;
+use portcullis_fleet::ca::CertificateAuthority;
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
@@ -34,7 +34,7 @@ fn write(folder: &Path, files: &BTreeMap<&'static str, String>) {
 
 impl Fixture {
     /// Gives the fleet of the Gateway `web` a certificate.
-    async fn certify(&self, authority: &Authority) {
+    async fn certify(&self, authority: &CertificateAuthority) {
         let issued = authority.for_fleet(&format!("{SITE}/web"), None, SystemTime::now()).unwrap();
         let data = issued.data().into_iter().map(|(name, text)| (name.to_owned(), text)).collect();
         let metadata = kube::api::ObjectMeta { name: Some(name()), ..Default::default() };
@@ -51,7 +51,7 @@ async fn xds_certificates_can_be_issued_externally() {
     let Some(mut fixture) = Fixture::start_fleets("native").await else { return };
     assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
     let (folder, now) = (tempfile::tempdir().unwrap(), SystemTime::now());
-    let authority = Authority::new(now).unwrap();
+    let authority = CertificateAuthority::new(now).unwrap();
     write(folder.path(), &authority.for_controller(None, now).unwrap().data());
     let mut command =
         fixture.cluster.fleet_controller_command(CONTROLLER, "native", &fixture.program, &fixture.kubeconfig);
@@ -70,7 +70,7 @@ async fn xds_certificates_can_be_issued_externally() {
     assert_eq!(all.iter().filter_map(|secret| secret.metadata.name.clone()).collect::<Vec<_>>(), [name()]);
 
     // Switch the pods and the controller to another CA.
-    let other = Authority::new(now).unwrap();
+    let other = CertificateAuthority::new(now).unwrap();
     write(folder.path(), &other.for_controller(None, now).unwrap().data());
     fixture.certify(&other).await;
     fixture.cluster.apply(&route("late", "late.example")).unwrap();

@@ -11,8 +11,8 @@ use std::{
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use portcullis_fleet::{
-    authority::Authority,
     bootstrap::{AUTHORITY, CERTIFICATE},
+    ca::CertificateAuthority,
     cluster::{ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES},
 };
 use portcullis_golang::Module;
@@ -136,7 +136,7 @@ spec:
 
 /// Installs a CA that is about to expire, which the controller must rotate without disruption.
 async fn old_authority(fixture: &Fixture) {
-    let old = Authority::new(SystemTime::now() - Duration::from_secs(300 * 24 * 3600)).unwrap();
+    let old = CertificateAuthority::new(SystemTime::now() - Duration::from_secs(300 * 24 * 3600)).unwrap();
     let secret = Secret {
         metadata: kube::api::ObjectMeta { name: Some("portcullis-xds".to_owned()), ..Default::default() },
         string_data: Some(old.data().into_iter().map(|(name, text)| (name.to_owned(), text)).collect()),

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use portcullis_ads::{Audience, Event, Peer, ResourceType, Server, Versions};
 use portcullis_e2e::files::model;
-use portcullis_fleet::authority::{Authority, Issued};
+use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::identity;
 use portcullis_wire::NativeTranslator;
 use rustls::pki_types::pem::PemObject;
@@ -33,22 +33,26 @@ pub(crate) struct Controller {
 
 impl Controller {
     /// Starts a controller on a free port.
-    pub(crate) fn start(authority: &Authority) -> Controller {
+    pub(crate) fn start(authority: &CertificateAuthority) -> Controller {
         Controller::start_at((Ipv4Addr::LOCALHOST, 0).into(), authority)
     }
 
     /// Starts a controller on a given address.
-    pub(crate) fn start_at(address: SocketAddr, authority: &Authority) -> Controller {
+    pub(crate) fn start_at(address: SocketAddr, authority: &CertificateAuthority) -> Controller {
         let own = authority.for_controller(None, SystemTime::now()).unwrap();
         Controller::start_with(address, &own, authority)
     }
 
     /// Starts a server whose certificate is not a controller's.
-    pub(crate) fn start_as(own: &Issued, authority: &Authority) -> Controller {
+    pub(crate) fn start_as(own: &IssuedCertificate, authority: &CertificateAuthority) -> Controller {
         Controller::start_with((Ipv4Addr::LOCALHOST, 0).into(), own, authority)
     }
 
-    fn start_with(address: SocketAddr, own: &Issued, authority: &Authority) -> Controller {
+    fn start_with(
+        address: SocketAddr,
+        own: &IssuedCertificate,
+        authority: &CertificateAuthority,
+    ) -> Controller {
         let runtime = Runtime::new().unwrap();
         let listener = runtime.block_on(TcpListener::bind(address)).unwrap();
         let address = listener.local_addr().unwrap();
@@ -58,7 +62,7 @@ impl Controller {
         runtime.spawn(async move {
             let authoriser = Arc::new(|peer: &Peer, node: &portcullis_ads::Node| {
                 let Peer::Certified(chain) = peer else { return false };
-                identity::speaks_for(&chain[0], &node.cluster)
+                identity::belongs_to_fleet(&chain[0], &node.cluster)
             });
             serving.serve_tls(listener, tls, authoriser).await.unwrap();
         });
@@ -96,7 +100,7 @@ impl Controller {
     }
 }
 
-fn config(own: &Issued, authority: &Authority) -> Arc<ServerConfig> {
+fn config(own: &IssuedCertificate, authority: &CertificateAuthority) -> Arc<ServerConfig> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(authority.bundle().as_bytes()) {
         roots.add(certificate.unwrap()).unwrap();

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use portcullis_e2e::Portcullis;
 use portcullis_e2e::files::replace;
-use portcullis_fleet::authority::{Authority, Issued};
+use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use tempfile::TempDir;
 
 use crate::proxy::FLEET;
@@ -19,7 +19,7 @@ pub(crate) struct ProxyFiles {
 
 impl ProxyFiles {
     /// The files for a proxy of this fleet.
-    pub(crate) fn of(authority: &Authority, fleet: &str) -> ProxyFiles {
+    pub(crate) fn of(authority: &CertificateAuthority, fleet: &str) -> ProxyFiles {
         let home = ProxyFiles { folder: tempfile::tempdir().unwrap() };
         fs::create_dir(home.certificates()).unwrap();
         home.certify(&authority.for_fleet(fleet, None, SystemTime::now()).unwrap());
@@ -31,14 +31,14 @@ impl ProxyFiles {
     }
 
     /// Replaces its certificates.
-    pub(crate) fn certify(&self, issued: &Issued) {
+    pub(crate) fn certify(&self, issued: &IssuedCertificate) {
         for (name, text) in issued.data() {
             replace(&self.certificates().join(name), &text);
         }
     }
 
     /// Replaces its trusted CA.
-    pub(crate) fn trust(&self, authority: &Authority) {
+    pub(crate) fn trust(&self, authority: &CertificateAuthority) {
         replace(&self.certificates().join("ca.crt"), &authority.bundle());
     }
 
