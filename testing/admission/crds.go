@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// loadJudges makes a judge of every served version of the CRDs in the files.
+// loadJudges builds a validator for every served version of the CRDs in the files.
 func loadJudges(files []string) (judges, error) {
 	all := judges{}
 	for _, file := range files {

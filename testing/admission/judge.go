@@ -24,7 +24,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 )
 
-// verdict is what the API server says to the creation of one object, its status included.
+// verdict is the API server's response to creating one object, including its status.
 type verdict struct {
 	Allowed bool    `json:"allowed"`
 	Causes  []cause `json:"causes"`
@@ -40,7 +40,7 @@ type cause struct {
 	Message string `json:"message"`
 }
 
-// judge is one served version of a CRD.
+// judge validates one served version of a CRD.
 type judge struct {
 	namespaced bool
 	structural *structuralschema.Structural
@@ -50,8 +50,8 @@ type judge struct {
 
 type judges map[schema.GroupVersionKind]judge
 
-// judge decides on an object in JSON. Integers are decoded to int64, as the API server does:
-// CEL would call a float64 in an integer field a type error.
+// judge validates an object in JSON. Integers are decoded to int64, as the API server does: CEL would report a
+// float64 in an integer field as a type error.
 func (all judges) judge(line []byte) verdict {
 	object := map[string]any{}
 	if err := json.Unmarshal(line, &object); err != nil {
@@ -98,9 +98,8 @@ func (j judge) decode(u *unstructured.Unstructured) (*metav1.ObjectMeta, []strin
 	return meta, append(append([]string{}, unknown...), pruned...), nil
 }
 
-// validate finds every reason to refuse the object, in the order of the API server's strategy for
-// custom resources: errors of shape keep the CEL rules from running, and metadata has a second
-// examination where all else is well.
+// validate finds every error, in the order of the API server's strategy for custom resources: structural errors
+// skip the CEL rules, and metadata is checked again if there is no other error.
 func (j judge) validate(object map[string]any, meta *metav1.ObjectMeta) field.ErrorList {
 	ctx, metaPath := context.Background(), field.NewPath("metadata")
 	errs := metavalidation.ValidateObjectMetaDeclaratively(ctx, operation.Create, meta, nil, j.namespaced,
@@ -118,7 +117,7 @@ func (j judge) validate(object map[string]any, meta *metav1.ObjectMeta) field.Er
 	return errs
 }
 
-// isOfShape tells the errors after which CEL rules would meet types they were not compiled for.
+// isOfShape reports structural errors, after which CEL rules would meet types they were not compiled for.
 func isOfShape(e *field.Error) bool {
 	switch e.Type {
 	case field.ErrorTypeNotSupported, field.ErrorTypeRequired, field.ErrorTypeTooLong,
@@ -129,7 +128,7 @@ func isOfShape(e *field.Error) bool {
 	}
 }
 
-// refusal is the verdict on what is refused before its fields are looked at.
+// refusal is the verdict for an object that is rejected before its fields are validated.
 func refusal(err error) verdict {
 	return verdict{Causes: []cause{{Type: "Decode", Message: err.Error()}}, UnknownFields: []string{}}
 }

@@ -1,10 +1,10 @@
-// Command admission judges custom resources as a kube-apiserver with their CRDs would, by running
-// the API server's own code: decoding, pruning, defaulting, schema, list types and CEL rules.
+// Command admission validates custom resources as a kube-apiserver with their CRDs would, by running the API
+// server's own code: decoding, pruning, defaulting, schema, list types and CEL rules.
 //
 //	admission judge CRD-FILE… < objects    one JSON object a line in, one verdict a line out
 //	admission read YAML-FILE…              every document, as kubectl reads it, a JSON line each
 //
-// It is the referee of portcullis-api's admission; the tests of testing/admission drive it.
+// It is the reference for portcullis-api's admission; the tests of testing/referee run it.
 package main
 
 import (
@@ -46,7 +46,7 @@ func run(args []string, in io.Reader, out io.Writer) error {
 	}
 }
 
-// judgeLines answers each line as soon as it is judged, so that a caller may wait for the answer.
+// judgeLines writes each verdict immediately, so that a caller can wait for it.
 func judgeLines(judges judges, in io.Reader, out *bufio.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, maxLine)

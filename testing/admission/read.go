@@ -12,7 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// document is one YAML document of a file, or why it is none.
+// document is one YAML document of a file, or its parse error.
 type document struct {
 	File   string          `json:"file"`
 	Object json.RawMessage `json:"object,omitempty"`

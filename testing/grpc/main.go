@@ -1,5 +1,5 @@
-// Command grpc serves the service of gRPC's own interoperability tests, and tells by reflection what it serves. Its
-// module also pins the clients: the one of those tests, and grpcurl.
+// Command grpc serves gRPC's interoperability test service, with reflection. Its module also pins two clients: the
+// interoperability client and grpcurl.
 package main
 
 import (

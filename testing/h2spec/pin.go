@@ -1,4 +1,4 @@
-// Package h2spec pins the versions of h2spec, a client that tries a server by RFC 7540, and of what it needs.
+// Package h2spec pins the versions of h2spec, the RFC 7540 conformance tester, and of its dependencies.
 package h2spec
 
 import (

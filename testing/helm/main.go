@@ -1,5 +1,5 @@
-// Command helm renders a chart as `helm template` does: with Helm's own libraries, the schema of its values enforced and its
-// templates strict, so that a value that does not exist fails. What Helm's linter has to say beyond information fails as well.
+// Command helm renders a chart as `helm template` does, with Helm's own libraries. It enforces the values schema
+// and uses strict templates, so a missing value is an error. So is any linter warning.
 //
 // helm CHART RELEASE NAMESPACE < values.yaml > manifests.yaml
 package main
@@ -59,7 +59,7 @@ func render(folder, release, namespace string) error {
 	return nil
 }
 
-// judge asks Helm's linter.
+// judge runs Helm's linter.
 func judge(folder string, values map[string]any, namespace string) error {
 	var all []error
 	for _, message := range lint.AllWithKubeVersion(folder, values, namespace, &chartutil.DefaultCapabilities.KubeVersion).Messages {
@@ -70,7 +70,7 @@ func judge(folder string, values map[string]any, namespace string) error {
 	return errors.Join(all...)
 }
 
-// write prints the manifests in the order of their files; notes are left out, and so are files that came to nothing.
+// write prints the manifests in the order of their files, omitting notes and empty files.
 func write(rendered map[string]string) {
 	var names []string
 	for name, text := range rendered {

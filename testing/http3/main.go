@@ -1,4 +1,4 @@
-// Command http3 asks a server for what clients of HTTP/3 do, with quic-go, and says what worked.
+// Command http3 exercises an HTTP/3 server with quic-go, and prints which checks passed.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/quic-go/quic-go/http3"
 )
 
-// client is a connection, and the means to move it to another port.
+// client is a connection that can migrate to another port.
 type client struct {
 	address *net.UDPAddr
 	host    string
@@ -66,7 +66,7 @@ func main() {
 	}
 }
 
-// trust reads the authority that is trusted.
+// trust reads the trusted CA.
 func trust(ca string) (*tls.Config, error) {
 	pem, err := os.ReadFile(ca)
 	if err != nil {
@@ -106,7 +106,7 @@ func open() (*quic.Transport, error) {
 	return &quic.Transport{Conn: socket}, nil
 }
 
-// send sends a request with a body, and returns the answer with its own.
+// send sends a request with a body, and returns the response and its body.
 func (c *client) send(ctx context.Context, method, path string, body []byte) (*http.Response, []byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+c.host+path, bytes.NewReader(body))
 	if err != nil {
@@ -143,7 +143,7 @@ func (c *client) head(ctx context.Context) error {
 	return err
 }
 
-// body sends and receives more than any window holds.
+// body sends and receives more than any flow-control window holds.
 func (c *client) body(ctx context.Context) error {
 	sent := bytes.Repeat([]byte("0123456789abcdef"), 1<<18)
 	_, answer, err := c.send(ctx, http.MethodPost, "/", sent)
@@ -171,7 +171,7 @@ func (c *client) manyAtOnce(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-// cancelled gives a request up; the connection has to serve the next one.
+// cancelled cancels a request. The connection must still serve the next one.
 func (c *client) cancelled(ctx context.Context) error {
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
@@ -181,10 +181,10 @@ func (c *client) cancelled(ctx context.Context) error {
 	return c.get(ctx)
 }
 
-// websocketKey is none of HTTP/3's (RFC 8441, section 5.1), and what HTTP/1.1 needs.
+// websocketKey is not used by HTTP/3 (RFC 8441, section 5.1), but HTTP/1.1 needs it.
 var websocketKey string
 
-// websocket has a stream become a tunnel (RFC 9220).
+// websocket opens a tunnel on a stream (RFC 9220).
 func (c *client) websocket(ctx context.Context) error {
 	select {
 	case <-c.http.ReceivedSettings():

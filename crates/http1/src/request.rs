@@ -91,7 +91,7 @@ impl RequestParser {
 }
 
 /// `method SP request-target SP HTTP-version`, with single spaces (RFC 9112 §3; the laxer parsing that it permits
-/// is how two parsers come to disagree).
+/// is how two parsers end up disagreeing).
 fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), HeadError> {
     let bytes = line.of(input);
     let method_len = syntax::token_len(bytes);

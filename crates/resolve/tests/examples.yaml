@@ -152,7 +152,7 @@ expect:
   HTTPRoute/default-match-route: {parents: [{ref: default-match-gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound ~ my-service-2 ~ CustomBackend}]}
   model: {matches: {default-match-route: [["PathPrefix / header:magic=default-match"], [Exact /example/exact]]}}
 ---
-# The ConfigMaps with CA certificates are not there: nobody gets in.
+# The ConfigMaps with CA certificates are missing, so no client is accepted.
 files: [standard/frontend-cert-validation.yaml]
 expect:
   Gateway/client-validation-basic:
@@ -256,7 +256,7 @@ expect:
   HTTPRoute/foo-route: {parents: [{ref: example-gateway, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
   HTTPRoute/bar-route: {parents: [{ref: example-gateway, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
 ---
-# Sets whose only entry has no certificate are not accepted, and not counted.
+# ListenerSets whose only listener has no certificate are not accepted, and not counted.
 files: [standard/listenerset/listenerset.yaml]
 expect:
   Gateway/parent-gateway: {Accepted: True/Accepted, Programmed: True/Programmed, attachedListenerSets: 0, listenerNames: [foo]}
@@ -311,7 +311,7 @@ expect:
       foo-https: {Accepted: True/Accepted, ResolvedRefs: False/InvalidCertificateRef}
       bar-https: {Accepted: True/Accepted, ResolvedRefs: False/InvalidCertificateRef}
 ---
-# Permitted by the grant, and not there.
+# Permitted by the grant, but missing.
 files: [standard/tls-cert-cross-namespace.yaml]
 expect:
   Gateway/gateway-api-example-ns1/cross-namespace-tls-gateway:

@@ -152,7 +152,7 @@ impl<'m> Upstreams<'m> {
         self.has_missing.get()
     }
 
-    /// The name of one cluster for all backends of a route.
+    /// Generates one weighted cluster for all backends of a UDP route, and returns its name.
     pub(crate) fn shared(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
         let name = names::shared(route);
         let cluster =

@@ -1,4 +1,4 @@
-# A case sets one value in the rich object of a kind. `bad` breaks the rule and nothing else,
+# A case sets one value in the fully populated object of a kind. `bad` breaks the rule and nothing else,
 # `good` is as near to it as an allowed value can be. `site` + `at` say where the value goes,
 # `cause` the path that the error names, if it is another.
 sites:

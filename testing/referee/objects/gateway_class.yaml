@@ -1,4 +1,4 @@
-# Rich objects: together those of a kind populate every property that its CRD knows.
+# Fully populated objects: together, those of a kind set every property of its CRD.
 kind: GatewayClass
 apiVersion: gateway.networking.k8s.io/v1
 metadata: {name: rich}

@@ -1,4 +1,4 @@
-//! Writes the descriptors of Envoy's messages, from the files that the crate `envoy-types` is made from.
+//! Writes the descriptors of Envoy's messages, from the `.proto` files of the `envoy-types` crate.
 //!
 //! Usage: `portcullis-descriptors PROTO_FOLDER OUTPUT`, as `cargo xtask descriptors` calls it.
 #![forbid(unsafe_code)]
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use prost::Message;
 
-/// Folders of that crate from which its files import.
+/// The import roots within that crate.
 const ROOTS: [&str; 7] = [
     "data-plane-api",
     "googleapis",
@@ -19,7 +19,7 @@ const ROOTS: [&str; 7] = [
     "client_model",
 ];
 
-/// The files with what we send, and with what users write in a bootstrap. What they import comes with them.
+/// The files that define what we send, and what users write in a bootstrap. Their imports are included.
 const FILES: [&str; 49] = [
     "envoy/config/bootstrap/v3/bootstrap.proto",
     "envoy/config/cluster/v3/cluster.proto",

@@ -180,7 +180,7 @@ fn a_forwarded_body_also_reaches_the_backend() {
         assert_eq!(fields(&head, "content-length"), ["5"]);
         assert_eq!(connection.exactly(5), "hello");
         connection.answer("");
-        connection.request(); // heard only if the body was right
+        connection.request(); // sent only if the body was correct
     });
     let gateway = guarded(vec![Filter::Auth(show), Filter::Mirror(copy)], &web, service.address);
     let running = Running::start(&gateway.backend("copy", &[copied.address]));

@@ -13,7 +13,7 @@ use crate::support::http2_backend::{Asked, Http2Backend};
 use crate::support::model::{cluster_key, origin, requests};
 use crate::support::{Backend, Gateway, Rules, Running};
 
-/// A field of a message: a length-delimited one.
+/// A length-delimited protobuf field.
 fn field(tag: u8, content: &[u8]) -> Vec<u8> {
     let (low, high) = (content.len() % 128, u8::try_from(content.len() / 128).unwrap());
     let low = u8::try_from(low).unwrap();

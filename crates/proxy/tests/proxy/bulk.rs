@@ -16,7 +16,7 @@ fn text(len: usize) -> String {
     text
 }
 
-/// Answers `/N` with N bytes.
+/// Responds to `/N` with N bytes.
 pub(crate) fn source() -> Backend {
     Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
@@ -126,7 +126,7 @@ fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
         let mut status = [0; 12];
         let read = stream.read_exact(&mut status).and_then(|()| match &status {
             b"HTTP/1.1 200" => stream.read_exact(&mut vec![0; len]),
-            _ => Ok(()), // a busy machine had not begun the answer in time
+            _ => Ok(()), // on a busy machine, the response may not have started in time
         });
         assert!(
             matches!(read.map_err(|error| error.kind()), Ok(()) | Err(ErrorKind::ConnectionReset)),
@@ -135,7 +135,7 @@ fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
     }
 }
 
-/// HEADERS of stream 1 that ask a [`source`] for 20,000 bytes.
+/// A HEADERS frame for stream 1 that requests 20,000 bytes from a [`source`].
 fn asking_for_20_000() -> Vec<u8> {
     frame(1, 5, 1, b"\x82\x86\x04\x06/20000\x01\x01a")
 }
@@ -150,7 +150,7 @@ fn a_response_that_fills_the_window_exactly_ends() {
     assert!(client.until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");
 }
 
-/// A WINDOW_UPDATE that meets a closed socket resets the connection, and what was still to be sent is lost.
+/// A WINDOW_UPDATE that reaches a closed socket resets the connection, and unsent data is lost.
 #[test]
 fn a_closing_http2_connection_lets_its_client_finish_reading() {
     let backend = source();

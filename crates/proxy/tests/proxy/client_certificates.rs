@@ -36,7 +36,7 @@ fn gateway(listener: ListenerProtocol, backend: &Backend) -> Gateway {
         .backend("web", &[backend.address])
 }
 
-/// A client of HTTP/1.1 with a certificate, or without.
+/// An HTTP/1.1 client, optionally with a certificate.
 fn client(running: &Running, server: &Authority, own: Option<&Certificate>) -> std::io::Result<TlsClient> {
     connect(running.address(), "a.test", server.client_showing(&["http/1.1"], own))
 }
@@ -81,7 +81,8 @@ fn insecure_fallback_accepts_all_clients_and_forwards_only_valid_certificates() 
     }
 }
 
-/// docs/reference/semantics.md §10: the field is ours; a client's own is believed only of trusted addresses.
+/// docs/reference/semantics.md §10: the proxy sets the header, and accepts an incoming value only from trusted
+/// addresses.
 #[test]
 fn backends_receive_the_client_identity() {
     let backend = Backend::named("web");

@@ -185,7 +185,7 @@ fn the_access_log_says_why_a_request_failed() {
     assert_eq!(line["request_id"].as_str().unwrap().len(), 36);
 }
 
-/// Rotation moves the file away and asks for a new one; until there is one, no line is lost.
+/// Log rotation renames the file and requests a reopen. No line is lost in between.
 #[test]
 fn the_access_log_is_reopened_when_asked_and_kept_when_that_fails() {
     use portcullis_proxy::{AccessLogFormat, AccessLogOptions};
@@ -244,7 +244,7 @@ fn a_proxy_header_names_the_client() {
     assert_eq!(without.rest(), "");
 }
 
-/// A PROXY header names any client, so where proxies are named only they may send one.
+/// A PROXY header can claim any client address, so if trusted proxies are configured, only they may send one.
 #[test]
 fn a_proxy_header_from_elsewhere_than_the_trusted_proxies_is_refused() {
     let backend = Backend::named("web");
@@ -254,7 +254,7 @@ fn a_proxy_header_from_elsewhere_than_the_trusted_proxies_is_refused() {
     let request = "PROXY TCP4 192.0.2.7 127.0.0.1 4000 80\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n";
     assert_eq!(Running::with(&Gateway::to(backend.address), options.clone()).send(request).status, 200);
     backend.head();
-    options.trusted_proxies = vec!["192.0.2.0/24".parse().unwrap()]; // where the header says that the client is
+    options.trusted_proxies = vec!["192.0.2.0/24".parse().unwrap()]; // the client address in the header
     let running = Running::with(&Gateway::to(backend.address), options);
     let mut elsewhere = running.client();
     elsewhere.send(request);

@@ -78,7 +78,7 @@ fn a_preflight_request_is_answered_with_what_the_filter_lists() {
     assert!(backend.no_more_heads());
 }
 
-/// HTTPCORSFilter.allowOrigins: a response without the fields makes the request fail on the client's side.
+/// HTTPCORSFilter.allowOrigins: without CORS headers in the response, the browser fails the request.
 #[test]
 fn a_disallowed_origin_gets_no_cors_headers() {
     let (backend, running) = served(cors());
@@ -151,7 +151,7 @@ fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
     assert_eq!(ask(""), ["vary: Accept,Origin"]);
 }
 
-/// Without the fields a script would see only that something failed, and not what.
+/// Without CORS headers a script would see that the request failed, but not why.
 #[test]
 fn an_error_of_the_proxy_has_the_fields_too() {
     let rules = Rules::new().to("/", "web").filters(vec![Filter::Cors(cors())]);

@@ -166,7 +166,8 @@ fn early_hints_are_relayed_and_a_flood_of_them_ends() {
     assert_eq!(last, Some(502));
 }
 
-/// RFC 9110 §7.8: the new protocol begins after the request. What is left of it is not passed on as something else.
+/// RFC 9110 §7.8: the new protocol starts after the request. The rest of the request is never relayed as tunnel
+/// data.
 #[test]
 fn a_101_before_the_request_is_whole_is_502() {
     let backend = Backend::scripted(|connection| {
@@ -210,7 +211,7 @@ fn an_upgrade_is_a_tunnel_only_after_101() {
     assert_eq!(client.exactly(2), "hi");
     client.send("ping");
     assert_eq!(client.exactly(4), "PING");
-    client.send("more"); // the backend has ended its half; ours goes on
+    client.send("more"); // the backend has half-closed; our direction stays open
     client.half_close();
     assert_eq!(client.rest(), "");
 }
@@ -310,7 +311,7 @@ fn a_request_on_a_stale_pooled_connection_is_replayed() {
         connection.request();
         connection.answer("first");
         if connection.number == 0 {
-            connection.request(); // and close without an answer
+            connection.request(); // and close without responding
         } else {
             while connection.request().is_some() {
                 connection.answer("again");
@@ -490,7 +491,7 @@ fn no_backend_is_the_admin_address() {
     assert_eq!(running.client().get("a", "/metrics").status, 503);
 }
 
-/// gRPC clients understand statuses of gRPC only.
+/// gRPC clients understand only gRPC statuses.
 #[test]
 fn grpc_without_a_rule_is_unimplemented() {
     let running = Running::start(&Gateway::new().http("", Rules::new()));

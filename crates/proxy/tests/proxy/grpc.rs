@@ -18,7 +18,7 @@ fn call(path: &str) -> Request<()> {
     request.header("content-type", "application/grpc").body(()).unwrap()
 }
 
-/// A backend that answers a call with its own metadata and message.
+/// A backend that echoes a call's metadata and message.
 fn echo() -> Http2Backend {
     Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
         let mut response = Response::builder().header("content-type", "application/grpc");
@@ -84,7 +84,7 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
     });
 }
 
-/// A trailers-only response is one head that ends the stream, and stays so.
+/// A trailers-only response is a single head that ends the stream, and is forwarded as such.
 #[test]
 fn trailers_only_responses_pass_unchanged() {
     let backend = Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
@@ -122,7 +122,7 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
         let mut answer = asked.respond.send_response(response, false).unwrap();
         for message in MESSAGES {
             answer.send_data(Bytes::from_static(message), false).unwrap();
-            tokio::time::sleep(Duration::from_millis(20)).await; // in frames of their own
+            tokio::time::sleep(Duration::from_millis(20)).await; // in separate frames
         }
         let trailers = TRAILERS.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
         answer.send_trailers(HeaderMap::from_iter(trailers)).unwrap();

@@ -51,12 +51,12 @@ fn answers(running: &Running, path: &str, count: usize) -> Vec<(u16, String)> {
     (0..count).map(answer).collect()
 }
 
-/// How many of so many requests fail.
+/// The number of these requests that fail.
 fn failures(running: &Running, path: &str, count: usize) -> usize {
     answers(running, path, count).iter().filter(|(status, _)| *status != 200).count()
 }
 
-/// How many of so many requests are answered with this.
+/// The number of these requests that get this response.
 fn named(running: &Running, name: &str, count: usize) -> usize {
     answers(running, "/", count).iter().filter(|(_, body)| body == name).count()
 }
@@ -116,7 +116,7 @@ fn some_endpoints_stay_however_they_fail() {
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(0));
 }
 
-/// Where more than half are ejected because others went, all are used.
+/// If removing endpoints leaves more than half of the rest ejected, all are used.
 #[test]
 fn no_endpoint_is_ejected_when_too_few_are_left() {
     let good = [Backend::named("good"), Backend::named("good")];
@@ -213,7 +213,7 @@ fn one_that_is_ejected_is_the_last_resort() {
     assert_eq!(named(&running, "back", 20), 20);
 }
 
-/// An endpoint that joins others begins with a tenth of its share; those that are there from the beginning do not.
+/// Slow start: a new endpoint starts with a tenth of its share. The initial endpoints get their full share.
 #[test]
 fn a_new_endpoint_has_a_slow_start() {
     let (old, new) = (Backend::named("old"), Backend::named("new"));
@@ -288,7 +288,7 @@ fn a_terminating_endpoint_gets_no_new_requests_and_finishes_in_flight_ones() {
     assert_eq!(named(&running, "ending", 3), 3);
 }
 
-/// No request fails while endpoints come, end and go.
+/// No request fails while endpoints are added, terminated and removed.
 #[test]
 fn endpoints_that_come_and_end_under_load_cost_no_request() {
     let backends = [Backend::named("a"), Backend::named("b"), Backend::named("c")];
@@ -345,7 +345,7 @@ fn endpoints_for_the_proxys_zone_are_preferred() {
     assert_eq!((named(&running, "a", 10), named(&running, "b", 10)), (5, 5));
 }
 
-/// The admin endpoint lists where requests may go.
+/// The admin endpoint lists the endpoints.
 #[test]
 fn endpoints_are_listed_with_what_is_known_of_them() {
     let (good, bad, gone) = (Backend::named("good"), broken(), Backend::named("gone"));

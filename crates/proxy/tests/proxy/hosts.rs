@@ -14,7 +14,7 @@ use crate::support::http2_backend::{Asked, Http2Backend};
 use crate::support::model::{cluster_key, origin, requests};
 use crate::support::{Backend, Gateway, PATIENCE, Rules, Running};
 
-/// A backend of HTTP/2, and the authorities that it is asked for.
+/// An HTTP/2 backend, and the `:authority` values that it receives.
 fn http2_backend() -> (Http2Backend, Receiver<String>) {
     let (tell, told) = std::sync::mpsc::channel();
     let backend = Http2Backend::handling(&Builder::new(), move |asked: Asked| {
@@ -74,7 +74,7 @@ fn set(value: &str) -> Filter {
     Filter::RequestHeaders(HeaderModifier { set: vec![field], ..HeaderModifier::default() })
 }
 
-/// The port plays no part in matching and stays; a copy has no mark of its own.
+/// The port is ignored for matching, and forwarded. A mirrored request's Host gets no suffix.
 #[test]
 fn host_is_forwarded_and_mirrored_as_it_came() {
     for host in ["a.test", "a.test:8082", "A.Test", "127.0.0.1:80", "[::1]:80"] {
@@ -82,7 +82,7 @@ fn host_is_forwarded_and_mirrored_as_it_came() {
     }
 }
 
-/// HTTPURLRewriteFilter.hostname; a RequestHeaderModifier that sets Host says the same in other words.
+/// HTTPURLRewriteFilter.hostname. A RequestHeaderModifier that sets Host is equivalent.
 #[test]
 fn a_rewritten_host_reaches_backends_and_mirrors_of_every_version() {
     assert_eq!(told("a.test:8082", &[rewrite("inside.test")]), ["inside.test"]);

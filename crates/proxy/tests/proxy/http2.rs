@@ -1,4 +1,4 @@
-//! HTTP/2 from clients: the same rules, and floods.
+//! Downstream HTTP/2: the same rules as for HTTP/1.1, and flood protection.
 
 use std::time::Duration;
 
@@ -136,7 +136,7 @@ fn responses_without_a_body_end_with_their_head() {
     assert_eq!(backend.connections(), 1);
 }
 
-/// One validation serves all versions.
+/// All HTTP versions share the same validation.
 #[test]
 fn an_authority_unequal_to_host_is_400() {
     let backend = Backend::named("web");
@@ -150,7 +150,7 @@ fn an_authority_unequal_to_host_is_400() {
     });
 }
 
-/// RFC 9113 §8.3.1: what was HTTP/1 before may have Host in place of `:authority`.
+/// RFC 9113 §8.3.1: a request translated from HTTP/1 may have Host instead of `:authority`.
 #[test]
 fn host_is_used_when_authority_is_absent() {
     let backend = Backend::named("web");
@@ -180,7 +180,7 @@ fn a_body_that_does_not_fit_its_content_length_reaches_no_backend_whole() {
     });
 }
 
-/// A header block over the limit: 431, and the connection lives.
+/// A header block over the limit gets 431, and the connection stays open.
 #[test]
 fn a_head_over_the_limit_is_431_and_the_connection_lives() {
     let backend = Backend::named("web");
@@ -237,7 +237,7 @@ fn draining_sends_goaway_and_lets_streams_finish() {
             let (answer, _) = client.begin(get("a", "/"), true).await;
             tokio::task::spawn_blocking(move || server.head()).await.unwrap();
             let drain = scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }));
-            // The GOAWAY is there once no more streams can be opened.
+            // The GOAWAY has arrived once no new stream can be opened.
             while std::future::poll_fn(|cx| client.ready(cx)).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -250,7 +250,7 @@ fn draining_sends_goaway_and_lets_streams_finish() {
     });
 }
 
-/// CVE-2023-44487: resets cost a client nothing and us a request.
+/// CVE-2023-44487 (Rapid Reset): a reset is free for the client, but costs the proxy a request.
 #[test]
 fn rapid_reset_ends_the_connection() {
     let backend = Backend::silent();
@@ -281,7 +281,7 @@ fn a_reset_while_connecting_counts_at_once() {
     assert_eq!(goaway(&client.rest()), Some(CALM));
 }
 
-/// CVE-2025-8671: errors that make us reset count like resets.
+/// CVE-2025-8671: errors that make the proxy reset a stream count as client resets.
 #[test]
 fn made_you_reset_ends_the_connection() {
     let backend = Backend::silent();
@@ -289,7 +289,7 @@ fn made_you_reset_ends_the_connection() {
     let mut bytes = preface();
     for stream in (1..4000).step_by(2) {
         bytes.extend(frame(1, 5, stream, GET));
-        bytes.extend(frame(8, 0, stream, &0x7fff_ffff_u32.to_be_bytes())); // more than a window can be
+        bytes.extend(frame(8, 0, stream, &0x7fff_ffff_u32.to_be_bytes())); // exceeds the maximum window size
     }
     assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
 }
@@ -321,7 +321,7 @@ fn a_head_that_is_left_open_ends_the_connection() {
     }
 }
 
-/// CVE-2019-9518: frames of a body that bring nothing.
+/// CVE-2019-9518: a flood of empty DATA frames.
 #[test]
 fn a_flood_of_empty_data_frames_ends_the_connection() {
     let backend = Backend::silent();
@@ -347,7 +347,7 @@ fn floods_of_control_frames_end_the_connection() {
     }
 }
 
-/// An honest client pings now and then, and changes its settings.
+/// A well-behaved client occasionally pings and changes its settings.
 #[test]
 fn a_few_control_frames_do_no_harm() {
     let backend = Backend::named("web");
@@ -394,7 +394,7 @@ fn a_101_that_does_not_answer_the_key_is_no_tunnel() {
     assert!(running.metrics().contains("portcullis_tunnels_total 0"), "{}", running.metrics());
 }
 
-/// RFC 8441: the backend sees an upgrade of HTTP/1.1, the client a stream that is a tunnel.
+/// RFC 8441: the backend sees an HTTP/1.1 upgrade, and the client a tunnel on its stream.
 #[test]
 fn a_websocket_over_http2_is_an_upgrade_to_its_backend() {
     let backend = Backend::scripted(|connection| {
@@ -453,7 +453,7 @@ fn only_websockets_become_tunnels() {
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        client.get("a", "/").await; // with its answer SETTINGS have come
+        client.get("a", "/").await; // SETTINGS arrive before this response
         let (answer, _body) = client.begin(websocket("/forbidden"), false).await;
         let answer = whole(answer.await.unwrap()).await.unwrap();
         assert_eq!((answer.status(), &answer.body[..]), (403, &b"no"[..]));

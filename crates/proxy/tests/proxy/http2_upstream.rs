@@ -77,10 +77,10 @@ fn responses_without_a_body_have_an_end_for_http1_clients() {
     }
 }
 
-/// The head of a response meets one limit, whatever the version counts for each field.
+/// Response heads have the same size limit, whatever per-field overhead the HTTP version counts.
 #[test]
 fn large_heads_of_responses_meet_the_same_limit_as_over_http1() {
-    /// Fields that take so many KiB as lines.
+    /// Headers that take this many KiB as HTTP/1.1 lines.
     fn lines(fields: usize, kib: usize) -> impl Iterator<Item = (String, String)> {
         (0..fields).map(move |number| (format!("x-{number:03}"), "x".repeat((kib << 10) / fields - 9)))
     }
@@ -244,7 +244,7 @@ fn a_large_body_goes_both_ways_under_flow_control() {
     writing.join().unwrap();
 }
 
-/// More streams than an endpoint allows open another connection; requests share one until then.
+/// Requests share a connection up to the endpoint's stream limit. Beyond it, another is opened.
 #[test]
 fn an_endpoints_limit_of_streams_is_kept() {
     let mut settings = Builder::new();
@@ -320,7 +320,7 @@ fn a_stream_refused_twice_is_503() {
     eventually(|| running.metrics().contains("reason=\"upstream_refused\"").then_some(()));
 }
 
-/// A stream that was begun and reset may have been processed.
+/// A stream that was reset after it started may have been processed.
 #[test]
 fn a_stream_reset_otherwise_is_502_and_not_sent_again() {
     let backend = Http2Backend::handling(&default(), |mut asked: Asked| async move {

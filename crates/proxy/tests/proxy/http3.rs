@@ -1,4 +1,4 @@
-//! HTTP/3 from clients.
+//! Downstream HTTP/3.
 
 mod handshakes;
 mod load;
@@ -16,7 +16,7 @@ use crate::support::http3::{Http3, request};
 use crate::support::tls::{Authority, connect as connect_tls, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
 
-/// A listener for `a.test` that leads to a backend.
+/// A listener for `a.test` that forwards to a backend.
 fn gateway(authority: &Authority, backend: &Backend) -> Gateway {
     Gateway::new()
         .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web"))
@@ -48,7 +48,7 @@ fn a_request_is_served_as_over_the_other_versions() {
     assert_eq!(client.get("a.test", "/").status, 200, "another request on the connection");
 }
 
-/// Larger than every window on the way, so that each side waits for the other more than once.
+/// Larger than every flow-control window, so that each side blocks more than once.
 #[test]
 fn bodies_pass_both_ways_whole() {
     let body = "0123456789abcdef".repeat(1 << 16);
@@ -114,7 +114,8 @@ fn responses_without_a_body_end_with_their_head() {
     assert_eq!(client.get("a.test", "/").status, 204, "the connection lives");
 }
 
-/// One meaning for every version: Host as it came, the canonical path, the limit of heads, and shares that fail.
+/// As in other HTTP versions: Host is preserved, the path is normalized, head size is limited, and invalid backends
+/// fail.
 #[test]
 fn a_request_means_what_it_means_over_the_other_versions() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -138,7 +139,7 @@ fn a_request_means_what_it_means_over_the_other_versions() {
     }
     assert_eq!(client.get("a.test", "/x/../empty").status, 503);
     assert_eq!(client.get("a.test", "/%zz").status, 400);
-    // Whole, and in fields of which each costs more than its text.
+    // As one header, and as many headers, each with its per-field overhead.
     for (fields, kib, status) in [(1, 60, 200), (1, 65, 431), (1, 100, 431), (200, 60, 200), (200, 65, 431)] {
         let mut large = request("GET", "a.test", "/");
         for number in 0..fields {

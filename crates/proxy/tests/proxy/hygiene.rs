@@ -7,7 +7,7 @@ use crate::support::backend::fields;
 use crate::support::http2::{Http2, run};
 use crate::support::{Backend, Gateway, Running};
 
-/// A request that is answered with 400 and a close, and of which the backend sees nothing.
+/// Asserts that the request gets 400, that the connection closes, and that the backend sees nothing.
 fn refused(request: &str) {
     let backend = Backend::named("web");
     let running = Running::start(&Gateway::to(backend.address));
@@ -64,7 +64,7 @@ fn malformed_escapes_in_the_path_are_refused() {
     assert!(backend.no_more_heads());
 }
 
-/// HTTP/1.0 without Host meets only listeners without a hostname.
+/// HTTP/1.0 without Host matches only listeners without a hostname.
 #[test]
 fn http_1_0_without_host_meets_only_hostless_listeners() {
     use crate::support::Rules;
@@ -172,7 +172,7 @@ fn underscores_for_hyphens_do_not_hide_a_forwarded_field() {
     }
 }
 
-/// A pipelined request after one that is refused must not be served: the connection is out of step.
+/// A request pipelined after a rejected one must not be served, because the connection is desynchronized.
 #[test]
 fn nothing_after_a_refused_request_is_served() {
     let backend = Backend::named("web");
@@ -184,7 +184,7 @@ fn nothing_after_a_refused_request_is_served() {
     assert!(backend.no_more_heads());
 }
 
-/// A backend whose framing is in doubt could hand one client another's response.
+/// Ambiguous framing from a backend could give one client another's response.
 #[test]
 fn a_response_that_cannot_be_framed_is_502() {
     for answer in [
@@ -202,8 +202,8 @@ fn a_response_that_cannot_be_framed_is_502() {
     }
 }
 
-/// One limit holds for every version, whatever the library below has for its own: cookies of 20 KiB pass, whole or in
-/// crumbs (RFC 9113 §8.2.3), 100 KiB are 431, and the limit can be set.
+/// All HTTP versions share one limit, whatever their library's default: 20 KiB of cookies pass, whole or split (RFC
+/// 9113 §8.2.3), 100 KiB get 431, and the limit is configurable.
 #[test]
 fn large_cookies_meet_the_same_limit_in_every_version() {
     let backend = Backend::named("web");
@@ -231,7 +231,7 @@ fn large_cookies_meet_the_same_limit_in_every_version() {
                 (whole(refused), 431),
                 (split(passing), 200),
                 (split(refused), 431),
-                (whole(passing), 200), // the connection lives
+                (whole(passing), 200), // the connection stays open
             ] {
                 assert_eq!(client.send(request).await.unwrap().status(), status, "{limit} KiB");
             }

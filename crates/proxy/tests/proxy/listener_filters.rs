@@ -17,7 +17,7 @@ fn asking(service: &str) -> ExternalAuth {
     ExternalAuth { cluster: cluster_key(service, requests(service)), ..auth() }
 }
 
-/// A match of everything that has this header.
+/// Matches every request with this header.
 fn having(name: &str, value: &str) -> Match {
     let header = HeaderMatch { name: HeaderName::new(name).unwrap(), value: ValueMatch::Exact(value.into()) };
     Match { headers: vec![header], ..prefix("/") }
@@ -110,8 +110,8 @@ fn a_local_response_ends_the_request() {
     eventually(|| running.metrics().contains("reason=\"auth_denied\"} 2").then_some(()));
 }
 
-/// Filters run on every request, whether or not a rule takes it, preflight requests among them; the same filter on a
-/// rule runs again.
+/// Filters run on every request, including preflights and those that match no rule. The same filter on a rule runs
+/// again.
 #[test]
 fn filters_run_on_every_request_and_those_of_rules_again() {
     let (web, service) = (telling(), granting("x-user", "ann"));
@@ -140,7 +140,7 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
     assert!(service.no_more_heads());
 }
 
-/// The listener is not chosen again, and the host stays whatever the service says; other listeners' requests pass by.
+/// A service cannot change the listener or the host. Other listeners' requests are not filtered.
 #[test]
 fn the_host_and_the_listener_stay() {
     let (web, other) = (telling(), Backend::named("other"));
@@ -201,7 +201,7 @@ fn requests_over_http3_are_filtered_too() {
     assert!(service.head().starts_with("GET / HTTP/1.1\r\n"));
 }
 
-/// The same over TLS and HTTP/2, for requests and for gRPC calls, which GRPCRoutes take by what the filters leave.
+/// The same over TLS and HTTP/2, and for gRPC calls, which GRPCRoutes match after the filters have run.
 #[test]
 fn streams_are_filtered_as_requests_are() {
     let (gold, web, service) = (Backend::named("gold"), Backend::named("web"), granting("x-tenant", "gold"));
@@ -257,7 +257,7 @@ fn a_body_is_shown_to_each_and_then_sent() {
     assert_eq!(running.send(longer).status, 413, "no filter is shown a part of a body");
 }
 
-/// Filters come and go under open connections, as rules do.
+/// Like rule changes, filter changes apply to open connections.
 #[test]
 fn filters_change_under_open_connections() {
     let (web, service) = (Backend::named("web"), refusing());

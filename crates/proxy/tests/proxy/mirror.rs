@@ -73,7 +73,7 @@ fn every_mirror_gets_the_request_with_its_body() {
     counted(&running, "mirrored", 4);
 }
 
-/// A copy is what the rule's filters make of the request, and has nothing that belongs to the client's connection.
+/// A mirrored request has the changes of the rule's filters, and no hop-by-hop headers.
 #[test]
 fn a_copy_is_as_the_rules_filters_leave_it() {
     let (web, _) = whole(200);
@@ -118,7 +118,7 @@ fn a_part_of_the_requests_is_copied() {
     assert!((140..=260).contains(&count), "{count} of 400: six deviations from half");
 }
 
-/// A mirror that cannot be reached, or breaks off, costs its copy alone.
+/// A mirror that is unreachable or aborts loses only its own copy.
 #[test]
 fn a_mirror_that_fails_is_not_noticed() {
     let (web, _) = whole(200);
@@ -134,7 +134,7 @@ fn a_mirror_that_fails_is_not_noticed() {
     counted(&running, "mirrors_lost", 6);
 }
 
-/// A mirror that does not read loses its copy once too much of it waits; the request goes on at its own pace.
+/// A mirror that does not read loses its copy once too much is buffered. The original request is not slowed down.
 #[test]
 fn a_slow_mirror_loses_its_copy() {
     let (web, bodies) = whole(200);
@@ -169,7 +169,7 @@ fn copies_are_bounded_in_number_and_time() {
     counted(&running, "mirrored", 3);
 }
 
-/// A call is copied as it is: message and all, over HTTP/2, and its response is the backend's alone.
+/// A gRPC call is mirrored with its message, over HTTP/2. The response comes only from the backend.
 #[test]
 fn calls_are_copied_too() {
     let answering = |text: &'static str| {

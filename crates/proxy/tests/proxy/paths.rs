@@ -12,8 +12,8 @@ fn path(head: &str) -> String {
     head.split(' ').nth(1).unwrap().to_owned()
 }
 
-/// The path that rules match is the one that an authorization service sees and that the backend gets: no spelling
-/// gets past a rule, or past the service, as another path than it is served as.
+/// Rules, the authorization service and the backend all see the same path, so no alternative spelling bypasses a
+/// rule or the service.
 #[test]
 fn one_canonical_path_is_matched_authorized_and_forwarded() {
     let (web, service) = (Backend::named("public"), Backend::named("yes"));
@@ -42,11 +42,11 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/%61dm", "admin", "/adm"),
         ("/../../adm", "admin", "/adm"),
         ("/adm/../pub", "public", "/pub"),
-        // An escaped slash is none, so what stands behind it is no segment of its own.
+        // An escaped slash does not separate segments.
         ("/pub/..%2fother", "public", "/pub/..%2Fother"),
         ("/pub/%2e%2e%2Fother", "public", "/pub/..%2Fother"),
         ("/pub/..;/other", "public", "/pub/..;/other"),
-        // Nor is a backslash, which some backends would take for one.
+        // Nor does a backslash, although some backends treat it as a slash.
         ("/pub/x\\..\\..\\other", "public", "/pub/x%5C..%5C..%5Cother"),
         ("/pub//adm", "public", "/pub//adm"),
     ] {
@@ -98,8 +98,8 @@ fn an_asterisk_is_forwarded_as_one() {
     }
 }
 
-/// HTTPPathModifier.replacePrefixMatch, its table first; then slashes on both sides, and the query. A rule's rewrite, a
-/// backend's and a redirect mean the same.
+/// HTTPPathModifier.replacePrefixMatch: the specification's table, then trailing slashes and the query. Rule
+/// rewrites, backend rewrites and redirects behave alike.
 #[test]
 fn a_replaced_prefix_loses_and_doubles_no_slash() {
     for (prefix, replacement, asked, expected) in [

@@ -31,7 +31,7 @@ fn body(connection: &mut Connection, head: &str) -> String {
     }
 }
 
-/// Responds to each path with the statuses given, one after the other, the last forever; the body says which it was.
+/// Responds to each path with the given statuses in order, repeating the last. The body identifies the attempt.
 fn failing(statuses: &'static [u16]) -> Backend {
     let asked: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
     Backend::scripted(move |connection| {
@@ -48,7 +48,8 @@ fn failing(statuses: &'static [u16]) -> Backend {
     })
 }
 
-/// HTTPRouteRetry: `attempts` follow the first; the last response is the client's, whatever it is.
+/// HTTPRouteRetry: `attempts` counts retries after the first attempt. The client gets the last response, whatever
+/// its status.
 #[test]
 fn statuses_are_tried_again_as_often_as_the_rule_says() {
     for (statuses, retry, expected) in [
@@ -66,7 +67,8 @@ fn statuses_are_tried_again_as_often_as_the_rule_says() {
     }
 }
 
-/// gRPC's UNAVAILABLE before any message says that the call was not processed; it needs no code.
+/// gRPC UNAVAILABLE before any message means that the call was not processed. It is retried without an entry in
+/// `codes`.
 #[test]
 fn a_grpc_server_that_is_not_available_is_asked_again() {
     let backend = Backend::scripted(|connection| {
@@ -80,7 +82,7 @@ fn a_grpc_server_that_is_not_available_is_asked_again() {
     assert_eq!(running.client().get("a", "/").header("grpc-status"), Some("5"));
 }
 
-/// With its status named, a request is tried again whatever its method, with the body that it had, framed as before.
+/// A status in `codes` is retried for every method, with the same body and framing.
 #[test]
 fn a_body_is_sent_again_whole() {
     let backend = failing(&[503, 503, 200]);
@@ -122,7 +124,7 @@ fn a_body_beyond_the_limit_is_sent_once() {
     }
 }
 
-/// Of several endpoints one that was not tried comes first; a connection that cannot be made needs no code.
+/// Retries prefer an untried endpoint. A failed connect is retried without an entry in `codes`.
 #[test]
 fn another_endpoint_is_tried_where_nobody_listens() {
     let backend = Backend::named("alive");
@@ -167,7 +169,7 @@ fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
     let script = |connection: &mut Connection| {
         while let Some(head) = connection.request() {
             if connection.number == 0 || head.starts_with("POST") {
-                connection.write("HTTP/1.1 200 O"); // half a head must not meet the next answer
+                connection.write("HTTP/1.1 200 O"); // a partial head must not be joined to the next response
                 connection.rest();
             } else {
                 connection.answer("second");
@@ -213,8 +215,8 @@ fn a_disconnect_during_backoff_cancels_the_retry() {
     });
 }
 
-/// HTTPRouteTimeouts.backendRequest is the time of each attempt, whatever the pause between them; those that it ends
-/// are followed by as many as the rule says.
+/// HTTPRouteTimeouts.backendRequest limits each attempt, excluding the backoff. Attempts that time out are retried
+/// as often as the rule allows.
 #[test]
 fn every_attempt_has_the_same_time() {
     let backend = Backend::silent();

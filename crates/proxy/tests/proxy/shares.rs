@@ -10,7 +10,7 @@ use crate::support::http2_backend::Http2Backend;
 use crate::support::model::forward;
 use crate::support::{Backend, Gateway, Rules, Running};
 
-/// A backend with its share beside one that is invalid, and one without endpoints.
+/// Three weighted backends: a working one, an invalid one, and one without endpoints.
 fn shares(good: (&str, u32), invalid: u32, empty: u32) -> Action {
     let Action::Forward(Forward { mut backends }) = forward(&[good, ("invalid", invalid), ("empty", empty)])
     else {
@@ -26,7 +26,7 @@ fn count<T: PartialEq>(all: &[T], one: &T) -> usize {
     all.iter().filter(|status| *status == one).count()
 }
 
-/// BackendRef.weight, HTTPRouteRule.backendRefs: of an invalid backend's share the response is 500, of one without
+/// BackendRef.weight, HTTPRouteRule.backendRefs: an invalid backend's share gets 500, and that of a backend without
 /// endpoints 503.
 #[test]
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
@@ -38,7 +38,7 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
     assert_eq!([200, 500, 503].map(|status| count(&statuses, &status)), [1_700, 200, 100]);
 }
 
-/// What is 500 or 503 to others is gRPC status 14 in a trailers-only response.
+/// Instead of 500 or 503, gRPC calls get status 14 in a trailers-only response.
 #[test]
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable() {
     let good = Http2Backend::named("good");
@@ -59,8 +59,8 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable(
     });
 }
 
-/// An upgrade is a request like any other until it is answered: 503 without endpoints, 500 of what is invalid, and
-/// the connection lives.
+/// An upgrade request fails like any other: 503 without endpoints, 500 for an invalid backend. The connection stays
+/// open.
 #[test]
 fn an_upgrade_to_no_endpoint_is_503() {
     let rules = Rules::new().to("/empty", "empty").rule("/invalid", shares(("empty", 0), 1, 0));

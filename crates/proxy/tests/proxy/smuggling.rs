@@ -1,9 +1,9 @@
 //! Request smuggling: each request reaches the backend as exactly one unambiguously framed message, and each
 //! backend response reaches the client as one response.
 //!
-//! Some hundred exchanges ([`valid`], [`refused`], [`responses`], [`http2`], [`http3`]) over raw sockets. The backend
-//! ([`recorder`]) reads what the proxy sends by the strictest grammar and keeps it, so that anything out of step is
-//! seen; after each exchange another client's request has to come through the same pool unharmed.
+//! Hundreds of exchanges ([`valid`], [`refused`], [`responses`], [`http2`], [`http3`]) over raw sockets. The
+//! backend ([`recorder`]) parses and records what the proxy sends with the strictest grammar, so that any
+//! desynchronization shows. After each exchange, another client's request must pass through the same pool intact.
 mod http2;
 mod http3;
 mod recorder;
@@ -25,7 +25,7 @@ struct Exchange {
     bytes: Vec<u8>,
     /// The messages that reach the backend.
     served: Vec<Message>,
-    /// The status of the response that the proxy gives itself after those; none if everything is served.
+    /// The status of the local reply that follows them, or `None` if everything is served.
     refused: Option<u16>,
 }
 
@@ -52,7 +52,7 @@ impl Stage {
         Stage { running: Running::start(&Gateway::to(recorder.address)), recorder }
     }
 
-    /// Another client's request, which must come through as itself and get its own response.
+    /// Another client's request, which must arrive intact and get its own response.
     fn bystander(&self, after: &str) {
         let mut client = self.running.client();
         client.send("GET /bystander HTTP/1.1\r\nHost: bystander\r\n\r\n");
@@ -76,7 +76,7 @@ impl Stage {
     }
 }
 
-/// Fails with all that is wrong.
+/// Panics with all mismatches.
 fn judge_all(exchanges: &[Exchange]) {
     let stage = Stage::start();
     let wrong: Vec<String> = exchanges.iter().filter_map(|exchange| stage.judge(exchange)).collect();
@@ -88,7 +88,7 @@ pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(bytes).unwrap();
-    let _ = stream.shutdown(Shutdown::Write); // a refusal may have come, and closed it, before
+    let _ = stream.shutdown(Shutdown::Write); // the proxy may already have rejected the request and closed
     let mut heard = Vec::new();
     let mut buffer = [0; 16 * 1024];
     loop {
@@ -102,7 +102,7 @@ pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
     String::from_utf8_lossy(&heard).into_owned()
 }
 
-/// The responses in what a connection said, interim ones left out: statuses, and bodies by their length.
+/// Parses the final responses from a connection's bytes: their statuses, and bodies delimited by length.
 pub(crate) fn answers(mut heard: &str) -> Vec<(u16, String)> {
     let mut answers = Vec::new();
     while let Some((head, rest)) = heard.split_once("\r\n\r\n") {
@@ -124,7 +124,7 @@ pub(crate) fn answers(mut heard: &str) -> Vec<(u16, String)> {
     answers
 }
 
-/// How many exchanges there have to be, and how many of them valid.
+/// The required number of exchanges, and of valid ones.
 const WANTED: (usize, usize) = (300, 100);
 
 #[test]

@@ -1,4 +1,4 @@
-//! A proxy under test, scripted backends, and a client that speaks bytes.
+//! A proxy under test, scripted backends, and a raw socket client.
 
 pub(crate) mod backend;
 pub(crate) mod client;
@@ -29,7 +29,7 @@ pub(crate) use portcullis_testkit::eventually;
 /// How long a test waits for what must happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The status and body of a response of the admin address.
+/// The status and body of a response from the admin endpoint.
 pub(crate) fn admin(address: SocketAddr, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: admin\r\n\r\n").as_bytes()).unwrap();
@@ -47,7 +47,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// With one worker, so that what a worker keeps is what the test sees, and with an admin address.
+    /// With an admin endpoint and one worker, so that the test sees all per-worker state.
     pub(crate) fn options() -> ProxyOptions {
         let admin = Some(([127, 0, 0, 1], 0).into());
         ProxyOptions { workers: 1, admin, ..ProxyOptions::default() }
@@ -91,7 +91,7 @@ impl Running {
         next
     }
 
-    /// Begins to drain, for as long as tests wait.
+    /// Starts draining, with the tests' timeout.
     pub(crate) fn drain(self) -> JoinHandle<bool> {
         std::thread::spawn(move || self.proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }))
     }
@@ -117,7 +117,7 @@ impl Running {
         self.bound.iter().find(|(bound, _)| bound.transport == Transport::Udp).unwrap().1
     }
 
-    /// What `/metrics` says.
+    /// The body of `/metrics`.
     pub(crate) fn metrics(&self) -> String {
         admin(self.proxy.admin().unwrap(), "/metrics").1
     }

@@ -13,7 +13,7 @@ use crate::support::backend::nobody;
 use crate::support::model::{l4_route, tcp_route};
 use crate::support::{Backend, Client, Gateway, PATIENCE, Running, eventually};
 
-/// A gateway whose TCP listener leads to these backends.
+/// A gateway whose TCP listener forwards to these backends.
 fn gateway(backends: &[(&str, u32)]) -> Gateway {
     Gateway::new().below("", ListenerProtocol::Tcp(vec![tcp_route(backends)]))
 }
@@ -69,7 +69,7 @@ fn each_side_may_speak_first_and_end_by_itself() {
     assert!(metrics.contains("portcullis_session_sent_bytes_total 19\n"), "{metrics}");
 }
 
-/// Of several routes the oldest alone serves, by age and then by name (GEP-1901).
+/// If there are several routes, only the first by age and then by name is used (GEP-1901).
 #[test]
 fn the_oldest_route_serves_alone() {
     let (first, second) = (talkative("first "), talkative("second "));
@@ -87,7 +87,7 @@ fn the_oldest_route_serves_alone() {
     }
 }
 
-/// Weights hold for connections, exactly over time in a worker.
+/// Weights apply per connection, and are exact within a worker.
 #[test]
 fn connections_are_shared_by_weight() {
     let backends = ["a", "b", "c"].map(|name| (name, talkative(name)));
@@ -126,7 +126,7 @@ fn the_share_of_an_invalid_backend_is_closed_without_data() {
     }
 }
 
-/// A connection that cannot be had lets one more endpoint be tried.
+/// After a failed connect, one more endpoint is tried.
 #[test]
 fn a_failed_connect_tries_one_more_endpoint() {
     let backend = talkative("alive");
@@ -210,7 +210,7 @@ fn an_idle_connection_times_out() {
     eventually(|| (sessions(&running, "idle") == 1).then_some(()));
 }
 
-/// A change of the configuration touches no open connection; new ones follow it.
+/// A configuration change affects only new connections.
 #[test]
 fn an_open_connection_notices_no_change() {
     let (old, new) = (talkative("old"), talkative("new"));
@@ -241,7 +241,7 @@ fn a_port_admits_no_more_connections_than_its_limit() {
     });
 }
 
-/// Names of endpoints are resolved, and sockets of the file system are spoken to, as for requests.
+/// DNS and Unix socket endpoints work as they do for HTTP.
 #[test]
 fn an_endpoint_may_be_a_name() {
     let backend = talkative("named");

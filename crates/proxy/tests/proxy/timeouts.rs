@@ -26,7 +26,7 @@ fn a_request_timeout_is_504_and_the_connection_lives() {
     }
 }
 
-/// Rules with a time of 100 ms for a request, each with something else beside it.
+/// Rules with a request timeout of 100 ms, each combined with another feature.
 fn timed_rules() -> Rules {
     let mirror = Mirror {
         origin: origin("Service", "web"),
@@ -48,7 +48,7 @@ fn timed_rules() -> Rules {
     timed(rules.to("/tls", "secure"))
 }
 
-/// A rule's time holds whatever else the rule has, and however client and backend speak.
+/// A rule's timeout applies whatever its other features, and whatever the client's and backend's protocols.
 #[test]
 fn a_rules_timeout_holds_with_every_other_feature() {
     let authority = Authority::new();
@@ -112,7 +112,7 @@ fn a_tunnel_is_free_of_timeouts() {
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
     assert_eq!(client.head().status, 101);
-    std::thread::sleep(Duration::from_millis(150)); // longer than both timeouts: nothing to be awaited
+    std::thread::sleep(Duration::from_millis(150)); // longer than both timeouts; there is no event to wait for
     client.send("ok");
     assert_eq!(client.exactly(2), "ok");
 }
@@ -152,7 +152,7 @@ fn a_slow_body_is_408() {
     assert_eq!(client.answer().status, 408);
 }
 
-/// A client that does not read what it asked for holds a backend's connection.
+/// A client that does not read its response ties up a backend connection.
 #[test]
 fn a_client_that_does_not_read_is_cut_off() {
     let (ended, has_ended) = std::sync::mpsc::channel();
@@ -171,7 +171,7 @@ fn a_client_that_does_not_read_is_cut_off() {
     has_ended.recv_timeout(PATIENCE).unwrap();
 }
 
-/// The same of HTTP/2, where a client can hold a response back without a full socket.
+/// The same for HTTP/2, where flow control lets a client stall a response without filling the socket.
 #[test]
 fn a_client_that_opens_no_window_is_cut_off() {
     let server = Backend::named("web");
@@ -237,7 +237,7 @@ fn idle_connections_to_backends_are_closed() {
     is_closed.recv_timeout(PATIENCE).unwrap();
 }
 
-/// A backend that never reads tells when its connection has ended.
+/// A backend that never reads, and reports when its connection has closed.
 fn deaf() -> (Backend, std::sync::mpsc::Receiver<String>) {
     let (ended, has_ended) = std::sync::mpsc::channel();
     let ended = std::sync::Mutex::new(ended);
@@ -248,14 +248,15 @@ fn deaf() -> (Backend, std::sync::mpsc::Receiver<String>) {
     (server, has_ended)
 }
 
-/// Sends an upload until nobody takes any more of it.
+/// Uploads until the write blocks.
 fn upload_until_blocked(client: &mut Client) {
     client.send(format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", 1 << 30));
     client.stream.set_write_timeout(Some(Duration::from_millis(300))).unwrap();
     while client.stream.write(&[b'x'; 64 << 10]).is_ok() {}
 }
 
-/// The endpoint has no room, so nothing more is read from the client, whose reset comes behind what is unread.
+/// The endpoint applies backpressure, so the proxy stops reading from the client, whose reset is queued behind
+/// unread data.
 #[test]
 fn a_client_that_resets_its_upload_to_an_endpoint_that_hangs_is_noticed() {
     let (server, has_ended) = deaf();
@@ -283,13 +284,13 @@ fn an_endpoint_that_takes_nothing_of_an_upload_is_504() {
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
 
-/// An endpoint that takes a little now and then is slow, and not silent.
+/// An endpoint that reads slowly is not idle.
 #[test]
 fn an_endpoint_that_takes_an_upload_slowly_is_waited_for() {
     let server = Backend::scripted(|connection| {
         connection.request();
         for _ in 0..24 {
-            std::thread::sleep(Duration::from_millis(50)); // all together longer than the timeout: nothing to be awaited
+            std::thread::sleep(Duration::from_millis(50)); // longer than the timeout in total; there is no event to wait for
             connection.exactly(1 << 20);
         }
         connection.answer("taken");

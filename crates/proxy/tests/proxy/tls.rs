@@ -48,7 +48,7 @@ fn the_server_name_chooses_the_most_specific_listener() {
     assert_ne!(leaf(&client), narrow_leaf);
 }
 
-/// A name that no listener takes ends the connection without a byte, not even an alert.
+/// If no listener matches the server name, the connection is closed without even an alert.
 #[test]
 fn an_unknown_server_name_is_answered_with_a_close_alone() {
     let authority = Authority::new();
@@ -99,8 +99,8 @@ fn a_host_of_another_listener_is_misdirected() {
     assert_eq!(client.get("A.test:8443", "/").status, 200);
 }
 
-/// Clients of HTTP/2 ask for every host that the certificate names on one connection: what its listener serves is served,
-/// what another listener serves is misdirected, and what none serves is not found. The connection lives.
+/// HTTP/2 clients coalesce all hosts of a certificate onto one connection. The listener's own hosts are served,
+/// another listener's get 421, and unknown ones 404. The connection stays open.
 #[test]
 fn hosts_that_share_a_connection_are_served_misdirected_or_not_found() {
     let backend = Backend::named("web");
@@ -110,7 +110,7 @@ fn hosts_that_share_a_connection_are_served_misdirected_or_not_found() {
         .listener("*.a.test", authority.https(&["*.a.test", "own.b.test", "none.test"]), rules())
         .listener("own.a.test", authority.https(&["own.a.test"]), narrow)
         .listener("own.b.test", authority.https(&["own.b.test"]), rules())
-        .http("none.test", rules()) // of another protocol: it serves no host of TLS connections
+        .http("none.test", rules()) // a different protocol, so it serves no host on TLS connections
         .backend("web", &[backend.address]);
     let running = Running::start(&gateway);
     run(async {
@@ -131,7 +131,7 @@ fn hosts_that_share_a_connection_are_served_misdirected_or_not_found() {
     });
 }
 
-/// A client that trusts the root alone needs every certificate in between.
+/// A client that trusts only the root needs all intermediate certificates.
 #[test]
 fn a_chain_is_shown_whole() {
     let backend = Backend::named("web");
@@ -268,7 +268,7 @@ fn the_scheme_is_told_to_the_backend() {
     assert_eq!(fields(&backend.head(), "x-forwarded-proto"), ["https"]);
 }
 
-/// A client's store of sessions that offers every session to every server.
+/// A client session cache that offers every session to every server.
 #[derive(Debug)]
 pub(crate) struct Careless(ClientSessionMemoryCache);
 
@@ -306,7 +306,7 @@ impl ClientSessionStore for Careless {
     }
 }
 
-/// A session resumes only where it began, on every worker there, and across configurations.
+/// A session resumes only on its original listener, on any worker and across configuration changes.
 #[test]
 fn a_session_resumes_only_where_it_began() {
     let backend = Backend::named("web");
@@ -324,7 +324,7 @@ fn a_session_resumes_only_where_it_began() {
         config.resumption = Resumption::store(Careless::new());
         let kind = |address, name: &str| {
             let mut client = connect(address, name, config.clone()).unwrap();
-            assert_eq!(client.get(name, "/").body, "web"); // tickets of TLS 1.3 come after the handshake
+            assert_eq!(client.get(name, "/").body, "web"); // TLS 1.3 tickets arrive after the handshake
             client.stream.conn.handshake_kind().unwrap()
         };
         let (here, there) = (running.bound[0].1, running.bound[1].1);
@@ -367,7 +367,7 @@ fn a_stalled_handshake_times_out() {
     assert_eq!(client.rest(), "");
 }
 
-/// RFC 6066 §8: a client that asks gets the OCSP response that came with the certificate.
+/// RFC 6066 §8: the certificate's OCSP response is stapled for clients that request it.
 #[test]
 fn an_ocsp_response_is_stapled() {
     #[derive(Debug)]

@@ -22,7 +22,7 @@ fn passed(name: &str, hostnames: &[&str], backend: &str) -> Arc<L4Route> {
     l4_route(name, hostnames, UpstreamProtocol::Tls, &[(backend, 1)])
 }
 
-/// A route by server name to one backend, for TLS that is ended here.
+/// A route by server name to one backend, with TLS terminated at the proxy.
 fn ended(name: &str, hostnames: &[&str], backend: &str) -> Arc<L4Route> {
     l4_route(name, hostnames, UpstreamProtocol::Tcp, &[(backend, 1)])
 }
@@ -36,12 +36,12 @@ fn terminate(authority: &Authority, names: &[&str], routes: Vec<Arc<L4Route>>) -
     ListenerProtocol::TlsTerminate(server, routes)
 }
 
-/// A backend that terminates TLS itself and says its name.
+/// A backend that terminates TLS itself and sends its name.
 fn tls_backend(authority: &Authority, name: &'static str, hosts: &[&str]) -> TlsBackend {
     TlsBackend::with(config(&authority.server(hosts), None), move |client| client.send(name))
 }
 
-/// A backend in plaintext that speaks first, then gives back what it gets in upper case.
+/// A plaintext backend that sends first, then echoes in upper case.
 fn plain_backend(name: &'static str) -> Backend {
     Backend::scripted(move |connection| {
         connection.write(name);
@@ -63,7 +63,7 @@ fn hello(authority: &Authority, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// That what was sent is answered with the connection's end or a reset, and not with a byte: no alert.
+/// Asserts that the connection is closed or reset without any data, not even an alert.
 fn is_closed_by(running: &Running, bytes: &[u8]) {
     let mut stream = TcpStream::connect(running.address()).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -136,7 +136,7 @@ fn terminated_tls_is_relayed_as_raw_tcp() {
     let listener = terminate(&authority, &["a.test"], vec![ended("a", &["a.test"], "app")]);
     let gateway = Gateway::new().below("*.test", listener).backend("app", &[backend.address]);
     let running = Running::start(&gateway);
-    // A client's protocols are not ours to choose from: without an option, none is.
+    // Without the ALPN option, none of the client's protocols is selected.
     let mut client = connect(running.address(), "a.test", authority.client(&["custom", "h2"])).unwrap();
     assert_eq!(client.stream.conn.alpn_protocol(), None);
     assert_eq!(said(&mut client, 5), "hello");
@@ -185,12 +185,12 @@ fn one_port_has_both_modes_and_https() {
     assert_eq!(said(&mut authority.connect(running.address(), "end.test").unwrap(), 3), "raw");
     let mut client = authority.connect(running.address(), "web.test").unwrap();
     assert_eq!(client.get("web.test", "/").body, "web");
-    // Listeners at L4 take no part in what is misdirected: their names are no hosts here.
+    // The hostnames of L4 listeners do not cause 421.
     assert_eq!(client.get("end.test", "/").status, 404);
     is_closed_by(&running, &hello(&authority, "none.test"));
 }
 
-/// A TLS listener that has no route yet takes its own name from HTTPS beside it, and nothing else.
+/// A TLS listener without routes takes only its own hostname from an HTTPS listener on the same port.
 #[test]
 fn a_listener_without_routes_takes_its_own_name_alone() {
     let authority = Authority::new();
@@ -209,7 +209,7 @@ fn a_listener_without_routes_takes_its_own_name_alone() {
     is_closed_by(&running, &hello(&authority, "end.test"));
 }
 
-/// Under a listener's wildcard each name is its own route's, in both modes, and no name another's.
+/// Under a wildcard listener, each server name goes to its own route, in both modes.
 #[test]
 fn routes_below_one_wildcard_have_a_backend_each() {
     let authority = Authority::new();
@@ -255,7 +255,7 @@ fn the_most_specific_route_takes_a_connection() {
     }
 }
 
-/// Rejections are a close, in both modes: no alert says that somebody is there.
+/// In both modes a rejected connection is just closed, since an alert would reveal a TLS server.
 #[test]
 fn unroutable_connections_are_closed_without_an_alert() {
     let authority = Authority::new();
@@ -308,7 +308,7 @@ fn an_invalid_or_late_client_hello_is_closed() {
     assert!(refused("tls_handshake") && refused("client_timeout"));
 }
 
-/// A client without a server name is taken by routes for any host alone.
+/// A client without SNI matches only routes without a hostname.
 #[test]
 fn without_a_server_name_a_route_without_hostnames_serves() {
     let authority = Authority::new();
@@ -324,7 +324,7 @@ fn without_a_server_name_a_route_without_hostnames_serves() {
     assert_eq!(said(&mut client, 3), "any");
 }
 
-/// `tls.options` hold for listeners that end TLS, ALPN among them where it is asked for.
+/// `tls.options`, including ALPN, apply to listeners that terminate TLS.
 #[test]
 fn options_of_a_listener_that_ends_tls_hold() {
     let authority = Authority::new();

@@ -17,7 +17,7 @@ use portcullis_proxy::{BindFailure, Drain};
 use crate::support::model::{l4_route, tcp_route};
 use crate::support::{Gateway, PATIENCE, Running, eventually};
 
-/// A backend that answers each datagram with its name, the number of its clients so far, and the datagram.
+/// A backend that replies to each datagram with its name, the number of its clients so far, and the datagram.
 struct UdpBackend {
     address: SocketAddr,
     received: Arc<AtomicUsize>,
@@ -42,7 +42,7 @@ impl UdpBackend {
                     clients.push(client);
                 }
                 if length > 60_000 {
-                    socket.send_to(&buffer[..length], client).unwrap(); // as it came
+                    socket.send_to(&buffer[..length], client).unwrap(); // unchanged
                     continue;
                 }
                 let text = String::from_utf8_lossy(&buffer[..length]);
@@ -71,7 +71,7 @@ fn client_of(address: SocketAddr) -> UdpSocket {
         if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    socket.connect(address).unwrap(); // it hears answers from there alone
+    socket.connect(address).unwrap(); // it receives replies only from that address
     socket
 }
 
@@ -107,11 +107,11 @@ fn a_client_is_a_flow_with_a_socket_of_its_own() {
     assert_eq!(ask(&one, "x"), "a 0 x");
     assert_eq!(ask(&other, "y"), "a 1 y");
     assert_eq!(ask(&one, "z"), "a 0 z");
-    one.send(b"").unwrap(); // an empty datagram is one
+    one.send(b"").unwrap(); // an empty datagram is forwarded too
     assert_eq!(answer(&one), "a 0 ");
 }
 
-/// Weights hold for flows; of several routes the oldest serves alone.
+/// Weights apply per flow. If there are several routes, only the oldest is used.
 #[test]
 fn flows_are_shared_by_weight_of_the_oldest_route() {
     let backends = ["a", "b", "c", "young"].map(|name| (name, UdpBackend::named(name)));
@@ -128,7 +128,7 @@ fn flows_are_shared_by_weight_of_the_oldest_route() {
     assert_eq!((count("a"), count("b"), count("c"), count("young")), (14, 6, 0, 0));
 }
 
-/// The largest datagram that IPv4 has arrives whole, both ways.
+/// The largest IPv4 datagram arrives whole, in both directions.
 #[test]
 fn the_largest_datagrams_arrive_whole() {
     let backend = UdpBackend::named("a");
@@ -141,7 +141,7 @@ fn the_largest_datagrams_arrive_whole() {
     assert!(buffer[..length] == sent, "{length} bytes");
 }
 
-/// A socket that has every address answers from the one that was asked; the client hears no other.
+/// A wildcard socket replies from the address that the client sent to, because the client accepts no other.
 #[test]
 fn a_response_comes_from_the_address_that_was_asked() {
     let backend = UdpBackend::named("a");
@@ -163,7 +163,7 @@ fn an_endpoint_may_be_reached_over_ipv6() {
     assert_eq!(ask(&client(&running), "x"), "six 0 x");
 }
 
-/// A share that leads nowhere is dropped, whole flows of it.
+/// The flows in an unusable backend's share are dropped.
 #[test]
 fn a_share_that_leads_nowhere_is_dropped() {
     for (backends, reason) in
@@ -212,7 +212,7 @@ fn flows_are_bounded_and_answered_ones_stay() {
     eventually(|| (metric(&running, "portcullis_refused_total{reason=\"flow_limit\"}") == 1).then_some(()));
 }
 
-/// An endpoint that is ending keeps its flows, and gets no new ones.
+/// A terminating endpoint keeps its flows, and gets no new ones.
 #[test]
 fn a_flow_stays_on_a_terminating_endpoint() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
@@ -227,7 +227,7 @@ fn a_flow_stays_on_a_terminating_endpoint() {
     assert_eq!(ask(&client(&running), "x"), "new 0 x");
 }
 
-/// A flow follows the configuration: its endpoint gone, the client's next datagram goes to another.
+/// When a flow's endpoint is removed, the client's next datagram goes to another.
 #[test]
 fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
@@ -242,7 +242,7 @@ fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
     assert_eq!(old.received.load(Ordering::SeqCst), 2);
 }
 
-/// TCP and UDP of one number have nothing to do with each other.
+/// TCP and UDP ports with the same number are independent.
 #[test]
 fn tcp_and_udp_share_a_port_number() {
     let backend = UdpBackend::named("a");
@@ -255,7 +255,7 @@ fn tcp_and_udp_share_a_port_number() {
     assert!(TcpStream::connect(of(Transport::Tcp)).is_ok());
 }
 
-/// A port that another process has is reported, as for TCP.
+/// A port that another process has bound is reported, as for TCP.
 #[test]
 fn a_port_in_use_is_reported() {
     let taken = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
@@ -269,7 +269,7 @@ fn a_port_in_use_is_reported() {
     assert_eq!((report.address, report.result), (address, Err(BindFailure::InUse)));
 }
 
-/// While it drains, a proxy begins no flow and ends those that it has soon.
+/// A draining proxy starts no new flows, and soon closes the existing ones.
 #[test]
 fn a_draining_proxy_ends_its_flows() {
     let backend = UdpBackend::named("a");
@@ -280,7 +280,7 @@ fn a_draining_proxy_ends_its_flows() {
     assert_eq!(sessions(&running, "ok"), 1);
 }
 
-/// Sends datagrams of this size as one, the last with what is left (`UDP_SEGMENT`).
+/// Sends one GSO batch (`UDP_SEGMENT`) of datagrams of this size. The last one holds the remainder.
 fn send_train(socket: &UdpSocket, bytes: &[u8], size: u16, to: SocketAddr) {
     let control = [ControlMessage::UdpGsoSegments(&size)];
     let to = SockaddrStorage::from(to);
@@ -288,7 +288,7 @@ fn send_train(socket: &UdpSocket, bytes: &[u8], size: u16, to: SocketAddr) {
     assert_eq!(sent.unwrap(), bytes.len());
 }
 
-/// Receives ten datagrams of 1,000 bytes and one of 500, each of its number; whose they were.
+/// Receives ten datagrams of 1,000 bytes and one of 500, each filled with its index, and returns their sender.
 fn eleven(socket: &UdpSocket) -> SocketAddr {
     let mut buffer = [0; 2000];
     let mut from = None;

@@ -18,7 +18,7 @@ use crate::support::tls::Authority;
 use crate::support::tls_backend::{TlsBackend, config, request};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields, model::origin};
 
-/// A proxy before one backend to which TLS is spoken.
+/// A proxy in front of one TLS backend.
 fn before(backend: &TlsBackend, tls: UpstreamTls) -> Running {
     Running::start(&Gateway::to(backend.address).tls("web", tls))
 }
@@ -44,7 +44,7 @@ fn the_hostname_is_sent_and_expected() {
     assert_eq!(handshake.client, None);
 }
 
-/// One connection serves requests after each other, though tickets come on it that nobody asked for.
+/// A connection is reused even though unsolicited session tickets arrive on it.
 #[test]
 fn connections_are_kept_and_sessions_resume() {
     let authority = Authority::new();
@@ -72,7 +72,7 @@ fn a_backend_that_closes_is_connected_to_again_with_its_session() {
     assert!(backend.handshake().resumed);
 }
 
-/// What an endpoint chooses by ALPN is spoken to it, and requests share its connection then.
+/// The protocol that an endpoint selects by ALPN is used, and requests then share its connection.
 #[test]
 fn http2_is_spoken_to_an_endpoint_that_chooses_it() {
     let authority = Authority::new();
@@ -84,7 +84,7 @@ fn http2_is_spoken_to_an_endpoint_that_chooses_it() {
     assert_eq!((backend.connections(), backend.streams()), (1, 3));
 }
 
-/// HTTP/2 has no upgrades: for them a connection of HTTP/1 is asked for, whatever the endpoint would choose else.
+/// HTTP/2 has no upgrades, so they use an HTTP/1 connection, whatever the endpoint would otherwise select.
 #[test]
 fn an_upgrade_gets_a_connection_of_its_own_over_http1() {
     let authority = Authority::new();
@@ -104,7 +104,7 @@ fn an_upgrade_gets_a_connection_of_its_own_over_http1() {
     assert_eq!(backend.handshake().alpn.as_deref(), Some(&b"http/1.1"[..]));
 }
 
-/// A backend that speaks HTTP/2 alone has to say so.
+/// An HTTP/2-only backend must select it by ALPN.
 #[test]
 fn a_backend_that_is_to_speak_http2_must_choose_it() {
     let authority = Authority::new();
@@ -116,7 +116,7 @@ fn a_backend_that_is_to_speak_http2_must_choose_it() {
     assert_eq!(get(&Running::start(&gateway.backend("web-h2c", &[backend.address]))), served());
 }
 
-/// Never a response of the backend, and never a request in plaintext.
+/// The client never gets a backend's response, and no request is sent in plaintext.
 #[test]
 fn an_unverified_backend_gets_no_request() {
     let (authority, other) = (Authority::new(), Authority::new());
@@ -139,7 +139,7 @@ fn an_unverified_backend_gets_no_request() {
         let answer = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
         assert_eq!(answer.status, 503, "{tls:?}");
         assert!(backend.failure().contains("alert"), "{tls:?}");
-        // A request is counted when its response is gone.
+        // A request is counted after its response has been sent.
         eventually(|| running.metrics().contains("reason=\"upstream_certificate\"} 1").then_some(()));
     }
 }
@@ -147,7 +147,7 @@ fn an_unverified_backend_gets_no_request() {
 #[test]
 fn a_backend_in_plaintext_gets_no_request() {
     let backend = Backend::scripted(|connection| {
-        connection.until("\u{1}"); // what comes is a ClientHello
+        connection.until("\u{1}"); // the first bytes are a ClientHello
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
     });
     let authority = Authority::new();
@@ -156,7 +156,7 @@ fn a_backend_in_plaintext_gets_no_request() {
     assert!(running.metrics().contains("reason=\"upstream_tls\"} 1"));
 }
 
-/// With names, the hostname is only sent (`BackendTLSPolicyValidation.subjectAltNames`).
+/// With `BackendTLSPolicyValidation.subjectAltNames`, the hostname is used only for SNI.
 #[test]
 fn names_decide_instead_of_the_hostname() {
     let authority = Authority::new();
@@ -177,7 +177,7 @@ fn names_decide_instead_of_the_hostname() {
     }
 }
 
-/// docs/reference/semantics.md: a backend with a certificate of its own needs no authority; its name is checked all the same.
+/// docs/reference/semantics.md: a backend's own certificate can be trusted without a CA. Its name is still checked.
 #[test]
 fn a_leaf_that_is_given_is_trusted() {
     let own = Authority::self_signed("b.test");
@@ -199,7 +199,7 @@ fn a_failed_handshake_tries_one_more_endpoint() {
     assert_eq!(get(&running), served());
 }
 
-/// A policy that comes takes effect at once, on pooled connections too; so do other authorities.
+/// A new policy or a changed CA takes effect immediately, also for pooled connections.
 #[test]
 fn what_changes_holds_for_the_next_request() {
     let (authority, other) = (Authority::new(), Authority::new());
@@ -234,7 +234,7 @@ fn versions_are_kept() {
     assert!(!backend.handshake().resumed);
 }
 
-/// RFC 9112 §9.8: a response that ends with the connection, cut without a word, is not whole.
+/// RFC 9112 §9.8: a close-delimited response is incomplete without close_notify.
 #[test]
 fn a_response_that_is_cut_is_not_taken_for_whole() {
     let authority = Authority::new();
@@ -251,8 +251,8 @@ fn a_response_that_is_cut_is_not_taken_for_whole() {
     assert!(!answer.ends_with("0\r\n\r\n"), "{answer}");
 }
 
-/// `Gateway.spec.tls.backend.clientCertificateRef`: shown by the listeners of that Gateway alone, and a connection
-/// of one Gateway never serves another's requests.
+/// `Gateway.spec.tls.backend.clientCertificateRef` is presented only by that Gateway's listeners, and Gateways
+/// never share a backend connection.
 #[test]
 fn each_gateway_shows_its_own_certificate() {
     let authority = Authority::new();
@@ -278,7 +278,7 @@ fn each_gateway_shows_its_own_certificate() {
     assert_eq!(backend.handshake().client, Some(leaf(&two)));
     assert_ne!(get(&running, "none.test"), 200);
     assert!(backend.failure().contains("certificate"));
-    // A certificate that is renewed is shown from then on.
+    // A renewed certificate is presented from then on.
     let renewed = authority.client_certificate("one");
     let gateway = Gateway::new()
         .http("one.test", rules())
@@ -290,7 +290,7 @@ fn each_gateway_shows_its_own_certificate() {
     assert_eq!(backend.handshake().client, Some(leaf(&renewed)));
 }
 
-/// What is relayed is as large as it likes, both ways.
+/// Bodies of any size are relayed in both directions.
 #[test]
 fn large_bodies_pass_both_ways() {
     let authority = Authority::new();
@@ -372,7 +372,7 @@ fn grpc_check_requests_use_tls() {
     let service = Http2Backend::handling_over_tls(settings, |mut asked: Asked| async move {
         asked.body().await;
         let mut answer = asked.respond.send_response(http::Response::new(()), false).unwrap();
-        answer.send_data(vec![0, 0, 0, 0, 0].into(), false).unwrap(); // `CheckResponse` without a field: granted
+        answer.send_data(vec![0, 0, 0, 0, 0].into(), false).unwrap(); // an empty `CheckResponse` allows the request
         let trailers = http::HeaderMap::from_iter([(
             http::HeaderName::from_static("grpc-status"),
             http::HeaderValue::from_static("0"),
@@ -396,7 +396,8 @@ fn grpc_check_requests_use_tls() {
     assert_eq!(get(&running).0, 503, "who does not choose HTTP/2 is not asked");
 }
 
-/// A TCPRoute to a backend under a BackendTLSPolicy: what comes in plaintext leaves over TLS, whoever speaks and ends first.
+/// A TCPRoute to a backend with a BackendTLSPolicy: plaintext is forwarded over TLS, whichever side sends or closes
+/// first.
 #[test]
 fn connections_in_plaintext_leave_over_tls() {
     let authority = Authority::new();
@@ -406,7 +407,7 @@ fn connections_in_plaintext_leave_over_tls() {
         client.send(said.to_uppercase());
         client.stream.conn.send_close_notify();
         let _ = client.stream.flush();
-        // Closing before the other side's end is read would be a reset, which takes back what was sent.
+        // Closing before the peer's EOF is read would send a reset, which discards the data in flight.
         let _ = client.stream.sock.read_to_end(&mut Vec::new());
     });
     let gateway = Gateway::new()
@@ -416,7 +417,7 @@ fn connections_in_plaintext_leave_over_tls() {
     let running = Running::start(&gateway);
     let say = |running: &Running| {
         let mut stream = running.client().stream;
-        // Who gets nothing may be told so before it has spoken.
+        // A rejected client may be disconnected before it has sent anything.
         let _ = stream.write_all(b"you");
         let _ = stream.shutdown(Shutdown::Write);
         let mut answer = String::new();
@@ -445,7 +446,7 @@ fn insecure_skip_verify_accepts_any_certificate() {
     assert_eq!(backend.handshake().server_name, None);
 }
 
-/// `autoSNIFromEndpointHostname` of a Backend: an endpoint that has no name proves nothing.
+/// A Backend's `autoSNIFromEndpointHostname`: an endpoint without a hostname cannot be verified.
 #[test]
 fn each_endpoint_may_have_a_name_of_its_own() {
     let authority = Authority::new();
@@ -462,7 +463,7 @@ fn each_endpoint_may_have_a_name_of_its_own() {
     assert_eq!(get(&before(&nameless, own)).0, 503);
 }
 
-/// `clientCertificateRef` of a Backend goes before that of the Gateway.
+/// A Backend's `clientCertificateRef` takes precedence over the Gateway's.
 #[test]
 fn a_backend_may_be_shown_a_certificate_of_its_own() {
     let authority = Authority::new();

@@ -1,4 +1,4 @@
-//! WebSockets to backends that speak nothing but HTTP/2.
+//! WebSockets to HTTP/2-only backends.
 
 use std::time::Duration;
 
@@ -43,8 +43,8 @@ pub(crate) fn websockets() -> Http2Backend {
 
 const ASKED: &str = "CONNECT Some(\"websocket\") http://a/chat?x None \"13\".";
 
-/// RFC 8441: an endpoint that speaks nothing but HTTP/2 and says that it takes WebSockets as streams gets them so, from
-/// clients of either version; one of HTTP/1.1 has its key answered (the example of RFC 6455 §1.3).
+/// RFC 8441: an HTTP/2-only endpoint that enables extended CONNECT gets WebSockets as streams, from clients of
+/// either version. For an HTTP/1.1 client the proxy computes the accept key (the example of RFC 6455 §1.3).
 #[test]
 fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     let backend = websockets();
@@ -85,8 +85,8 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     assert!(running.metrics().contains("portcullis_tunnels_total 2\n"), "{}", running.metrics());
 }
 
-/// An endpoint whose settings do not say so gets none: the response is 501, and requests go on over the connection that
-/// told. Other upgrades are no more than ignored, as any server may (RFC 9110 §7.8).
+/// If the endpoint's settings do not enable it, the response is 501 and the connection is still used for other
+/// requests. Other upgrades are ignored, as RFC 9110 §7.8 allows.
 #[test]
 fn an_endpoint_of_http2_without_tunnels_gets_no_websocket() {
     let backend = Http2Backend::named("plain");

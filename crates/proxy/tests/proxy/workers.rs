@@ -4,7 +4,7 @@ use portcullis_proxy::ProxyOptions;
 
 use crate::support::{Backend, Client, Gateway, Running};
 
-/// Each worker has a connection of its own to the backend. By the kernel's hash this would hold once in 400 times.
+/// Each worker has its own backend connection. With the kernel's hash, this would pass only once in 400 runs.
 #[test]
 fn eight_connections_are_served_by_eight_workers() {
     let backend = Backend::named("web");

@@ -78,5 +78,5 @@ fn a_host_of_another_listener_is_misdirected() {
     assert_eq!(on("x.a.com", "b.a.com"), Err(Misdirected));
     assert_eq!(on("b.a.com", "x.a.com"), Err(Misdirected));
     assert_eq!(on("x.a.com", "other.com"), Ok(None));
-    assert_eq!(on("x.a.com", "c.com"), Ok(None)); // listeners in clear take no part
+    assert_eq!(on("x.a.com", "c.com"), Ok(None)); // plaintext listeners are not considered
 }

@@ -100,8 +100,8 @@ pub(crate) fn for_virtual_host<'r>(
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
     let filters: Vec<EnvoyFilter> = ordered(rule, context).into_values().collect();
-    // A route's chain runs after the virtual host's, and a filter that it repeats moves into it. That is not done where the
-    // route may still change, because it could reorder another rule's filters.
+    // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
+    // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
     let is_route_final = context.listener.filters.is_empty();
     let own = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
     let own = own.filter(|filter| is_route_final || filter.scope == Scope::Route);

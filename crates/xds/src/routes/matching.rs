@@ -114,7 +114,7 @@ fn with_query(path: &str) -> String {
     format!(r"{path}(?:\?.*)?")
 }
 
-/// The same for any path match.
+/// Like [`pattern_expression`], for any path match.
 pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
     match path(wanted) {
         PathSpecifier::Path(path) => Some(with_query(&quoted(&path))),

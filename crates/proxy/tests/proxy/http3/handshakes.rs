@@ -24,7 +24,7 @@ fn rules() -> Rules {
 /// Tries to connect, and returns the error code with which the server closed, if it did.
 fn refusal(connected: Result<Http3, ConnectionError>) -> Option<u64> {
     let error = match connected {
-        Ok(client) => client.end(), // with TLS 1.3 a client is told only after its own handshake
+        Ok(client) => client.end(), // with TLS 1.3, a client learns of a rejection only after its side of the handshake
         Err(error) => error,
     };
     match error {
@@ -66,7 +66,7 @@ fn the_server_name_chooses_listener_certificate_and_settings() {
     assert_eq!(client.get("c.x.test", "/").status, 200);
 }
 
-/// RFC 9000 §20.1: CONNECTION_REFUSED, which says nothing of why.
+/// RFC 9000 §20.1: CONNECTION_REFUSED, which reveals no reason.
 #[test]
 fn an_unknown_server_name_is_refused() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -79,7 +79,7 @@ fn an_unknown_server_name_is_refused() {
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
 
-/// Where the socket has every address of the machine, too: clients take no packets from another (RFC 9000 §9).
+/// Also on a wildcard socket, because clients discard packets from another address (RFC 9000 §9).
 #[test]
 fn responses_come_from_the_address_that_the_client_used() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -91,7 +91,7 @@ fn responses_come_from_the_address_that_the_client_used() {
     }
 }
 
-/// A large hello, as one with a post-quantum key share and more comes, is more than a datagram.
+/// A large ClientHello, such as one with a post-quantum key share, spans several datagrams.
 #[test]
 fn a_hello_of_several_datagrams_is_read_whole() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -166,7 +166,7 @@ fn removing_a_ca_closes_its_connections() {
     assert!(refusal(Http3::connect(running.quic(), "a.test", config)).is_some());
 }
 
-/// docs/reference/semantics.md: a session resumes only where it began, and nothing is taken before the handshake (0-RTT).
+/// docs/reference/semantics.md: a session resumes only on its original listener, and 0-RTT is not accepted.
 #[test]
 fn sessions_resume_where_they_began_and_carry_no_early_data() {
     let backend = Backend::named("web");
@@ -182,7 +182,7 @@ fn sessions_resume_where_they_began_and_carry_no_early_data() {
     let client = Http3::connect(running.quic(), "b.x.test", config.clone()).unwrap();
     assert_eq!(client.get("b.x.test", "/").status, 200);
     assert!(!client.allows_early_data(running.quic(), "b.x.test", config.clone()), "tickets allow none");
-    // The session that began at the open listener is offered at the guarded one under its name.
+    // Offer the open listener's session to the mTLS listener, with that listener's server name.
     config.resumption = Resumption::store(Careless::new());
     Http3::connect(running.quic(), "b.x.test", config.clone()).unwrap().get("b.x.test", "/");
     let certificate_required = 0x174;
@@ -228,7 +228,7 @@ fn a_stream_that_was_reset_holds_no_connection() {
     assert_eq!(client.closed_with(), NO_ERROR);
 }
 
-/// A listener that is gone, or that has another certificate, is no longer the one to which a client is connected.
+/// A connection is closed when its listener is removed or gets a different certificate.
 #[test]
 fn connections_end_when_their_listener_goes_or_changes() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
@@ -246,7 +246,7 @@ fn connections_end_when_their_listener_goes_or_changes() {
     assert_eq!(client.closed_with(), NO_ERROR, "no HTTP/3 any more");
 }
 
-/// A port that is wanted again before its last connections have ended is the same port.
+/// A port that is configured again before its last connections have closed is reused.
 #[test]
 fn a_listener_that_comes_back_is_served_at_once() {
     let (backend, go) = Backend::late();

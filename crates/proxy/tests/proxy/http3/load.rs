@@ -17,7 +17,7 @@ use crate::support::http3::{Http3, STREAM_WINDOW, Settings, frame, section};
 use crate::support::tls::{Authority, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually};
 
-/// As over HTTP/2 (CVE-2023-44487): requests that are cancelled before they are answered are bounded.
+/// As with HTTP/2 (CVE-2023-44487), the number of requests cancelled before their response is limited.
 #[test]
 fn a_client_that_cancels_all_its_requests_is_told_to_stop() {
     let (backend, authority) = (Backend::silent(), Authority::new());
@@ -137,7 +137,7 @@ fn slow_clients_are_given_up() {
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
 
-/// A body may come in frames of a byte.
+/// A body may arrive in one-byte frames.
 #[test]
 fn a_body_in_the_smallest_of_frames_arrives_whole() {
     let body = "0123456789abcdef".repeat(1 << 10);

@@ -1,4 +1,4 @@
-//! A client whose address changes, with several workers: its datagrams reach other sockets than before.
+//! Connection migration with several workers: after an address change, datagrams arrive at a different socket.
 
 use portcullis_proxy::ProxyOptions;
 
@@ -32,7 +32,7 @@ fn nothing_is_lost_when_a_clients_address_changes() {
     eventually(|| running.metrics().contains("portcullis_connections_total 1\n").then_some(()));
 }
 
-/// Bodies in both directions go on, whichever worker their datagrams come to.
+/// Bodies keep flowing in both directions, whichever worker receives their datagrams.
 #[test]
 fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
     let body = "0123456789abcdef".repeat(1 << 14);
@@ -40,7 +40,7 @@ fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
     let backend = Backend::scripted(move |connection| {
         connection.request();
         let body = connection.exactly(length);
-        std::thread::sleep(std::time::Duration::from_millis(100)); // a while in which only addresses change
+        std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
         connection.answer(&body);
     });
     let authority = Authority::new();

@@ -1,4 +1,4 @@
-//! What log and metrics say of requests over HTTP/3.
+//! Access logs and metrics of HTTP/3 requests.
 
 use portcullis_proxy::{AccessLogFormat, AccessLogOptions};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use crate::support::tls::{Authority, http3};
 use crate::support::websocket::switch;
 use crate::support::{Backend, Gateway, Rules, Running, eventually};
 
-/// Echoes a body of five bytes, breaks off, or has a WebSocket say "bye" once it has heard four bytes.
+/// Echoes a five-byte body, aborts, or sends "bye" on a WebSocket after receiving four bytes.
 fn backend() -> Backend {
     Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
@@ -32,7 +32,7 @@ fn backend() -> Backend {
 
 const LISTENER: &str = "Gateway/default/gateway/listener-0";
 
-/// A proxy that keeps a log.
+/// A proxy with an access log.
 struct Observed {
     backend: Backend,
     running: Running,
@@ -57,7 +57,7 @@ impl Observed {
         Observed { backend, running, client, log }
     }
 
-    /// The log's line of this number, from 0, which is the last.
+    /// The log line with this zero-based index, which must be the last.
     fn line(&self, number: usize) -> Value {
         let whole = |text: &String| text.ends_with('\n') && text.lines().count() == number + 1;
         let text = eventually(|| std::fs::read_to_string(self.log.path()).ok().filter(whole));

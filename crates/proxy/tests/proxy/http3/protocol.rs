@@ -46,8 +46,8 @@ impl Stage {
     }
 }
 
-/// RFC 9114 §7.2.4.2: how large a section of fields may be, twice 64 KiB; RFC 9220 §3: tunnels; and nothing of QPACK,
-/// so no dynamic table (RFC 9204 §5).
+/// The maximum field section size of twice 64 KiB (RFC 9114 §7.2.4.2) and extended CONNECT (RFC 9220 §3). There are
+/// no QPACK settings, and so no dynamic table (RFC 9204 §5).
 #[test]
 fn the_server_sends_its_settings_first() {
     let stage = Stage::start();
@@ -131,7 +131,8 @@ fn unidirectional_streams_accept_only_their_own_frames() {
     }
 }
 
-/// RFC 9114 §6.2.1, RFC 9204 §4.2: the streams that a connection needs last as long as it does, whoever opened them.
+/// RFC 9114 §6.2.1, RFC 9204 §4.2: critical streams must stay open for the life of the connection, whichever side
+/// opened them.
 #[test]
 fn closing_a_critical_stream_closes_the_connection() {
     let stage = Stage::start();
@@ -142,7 +143,7 @@ fn closing_a_critical_stream_closes_the_connection() {
         assert_eq!(client.closed_with(), CLOSED_CRITICAL_STREAM, "the end of {bytes:?}");
         let client = bare();
         let mut stream = client.one_way(bytes);
-        client.raw(&frame(HEADERS, &section(&GET))).unwrap(); // by now it is known which stream that is
+        client.raw(&frame(HEADERS, &section(&GET))).unwrap(); // the stream's type is known by now
         stream.reset(VarInt::from_u32(0x10c)).unwrap();
         assert_eq!(client.closed_with(), CLOSED_CRITICAL_STREAM, "a reset after {bytes:?}");
     }
@@ -180,7 +181,7 @@ fn unknown_frames_and_streams_are_ignored() {
     assert!(heard.ends_with(b"web"), "{heard:?}");
 }
 
-/// RFC 9114 §4.1.1: a stream without a whole head is no request, and the connection lives.
+/// RFC 9114 §4.1.1: a stream without a complete head is not a request, and the connection stays open.
 #[test]
 fn a_stream_that_ends_before_its_head_is_reset() {
     let stage = Stage::start();
@@ -193,7 +194,7 @@ fn a_stream_that_ends_before_its_head_is_reset() {
     assert_eq!(client.get("a.test", "/").status, 200);
 }
 
-/// A request ends with its stream: trailers after which something may come are not its end.
+/// A request ends with its stream, not with its trailers, because more frames could follow them.
 #[test]
 fn a_request_with_trailers_ends_with_its_stream() {
     let backend = Backend::scripted(|connection| {
@@ -273,7 +274,8 @@ fn a_client_gets_no_more_fields_than_it_takes() {
     }
 }
 
-/// RFC 9114 §4.1.2: a body that is not as long as its head says is malformed, and no backend gets it as whole.
+/// RFC 9114 §4.1.2: a body that does not match its Content-Length is malformed, and never reaches a backend as
+/// complete.
 #[test]
 fn a_body_of_another_length_than_said_is_answered_with_400() {
     let (backend, authority) = (Backend::silent(), Authority::new());

@@ -15,7 +15,7 @@ use crate::support::{Backend, Gateway, Rules, Running, eventually};
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
 
-/// A socket at a port of loopback that is free both ways.
+/// A socket on a loopback port that is free for both TCP and UDP.
 fn free_socket() -> (UdpSocket, u16) {
     let free = std::iter::repeat_with(|| {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -29,7 +29,7 @@ fn free_port() -> u16 {
     free_socket().1
 }
 
-/// Options of processes that follow each other.
+/// Options for successive processes.
 fn at(port: u16, workers: usize) -> ProxyOptions {
     ProxyOptions { workers, port_offset: port, ..Running::options() }
 }
@@ -48,7 +48,7 @@ fn ends(old: Running, client: &Http3) {
 const NO_CONNECTION: &str = "portcullis_connections_total 0\n";
 const ONE_CONNECTION: &str = "portcullis_connections_total 1\n";
 
-/// The first process has the connection to its end, over several takeovers and whatever address the client has.
+/// The first process keeps the connection until it closes, across several takeovers and client address changes.
 #[test]
 fn a_connection_lives_where_it_began() {
     let (backend, go) = Backend::late();
@@ -81,7 +81,7 @@ fn a_connection_lives_where_it_began() {
     });
 }
 
-/// As long as the old process drains, a client whose address has changed is heard there.
+/// While the old process drains, it still receives the datagrams of a client whose address has changed.
 #[test]
 fn a_client_moves_while_the_process_that_has_its_connection_drains() {
     let body = "0123456789abcdef".repeat(1 << 16);
@@ -89,7 +89,7 @@ fn a_client_moves_while_the_process_that_has_its_connection_drains() {
     let backend = Backend::scripted(move |connection| {
         if connection.request().is_some() {
             let body = connection.exactly(length);
-            std::thread::sleep(std::time::Duration::from_millis(100)); // a while in which only addresses change
+            std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
             connection.answer(&body);
         }
     });
@@ -145,7 +145,7 @@ fn a_token_of_one_process_is_good_for_the_next() {
             options
         };
         let old = Running::with(&gateway, options());
-        // A hello of two datagrams, each of which is answered with a token: what comes then has one.
+        // A ClientHello in two datagrams, each of which gets a Retry. The following datagrams carry a token.
         let udp_relay = UdpRelay::to(old.quic(), 2);
         let config = authority.client(&["h3"]);
         std::thread::scope(|scope| {
@@ -181,7 +181,7 @@ fn connections_of_a_process_that_has_died_are_reset() {
     assert_eq!(connect(&newest, &authority).get("a.test", "/").status, 200);
 }
 
-/// What a successor does not serve is not its own.
+/// The old process keeps receiving on a UDP port that the new one does not serve.
 #[test]
 fn a_port_that_the_successor_does_not_serve_is_left_to_the_old_process() {
     let (backend, authority) = (Backend::named("web"), Authority::new());

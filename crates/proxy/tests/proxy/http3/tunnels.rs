@@ -50,7 +50,7 @@ fn shouting() -> Backend {
     })
 }
 
-/// The backend sees an upgrade of HTTP/1.1, the client a stream that is a tunnel, and each the end of the other.
+/// The backend sees an HTTP/1.1 upgrade and the client a tunnel on its stream. Each sees the other's close.
 #[test]
 fn a_websocket_is_an_upgrade_to_its_backend() {
     let backend = Backend::scripted(|connection| {
@@ -81,7 +81,7 @@ fn a_websocket_is_an_upgrade_to_its_backend() {
     assert_eq!(fields(&head, "sec-websocket-key")[0].len(), 24);
     tunnel.say(&frame(DATA, b"ping"));
     assert_eq!(tunnel.data(10), "hello pong");
-    // What is unknown is passed over in a tunnel too, and each side ends by itself.
+    // Unknown frames are skipped in a tunnel too, and each direction closes independently.
     tunnel.say(&[frame(0x21, b"grease"), frame(DATA, b"la"), frame(DATA, b""), frame(DATA, b"st")].concat());
     tunnel.send.finish().unwrap();
     assert_eq!(tunnel.data(3), "bye");
@@ -116,7 +116,7 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     assert!(running.metrics().contains("portcullis_tunnels_total 1\n"));
 }
 
-/// An endpoint of HTTP/2 whose settings offer no tunnels is asked for none.
+/// No extended CONNECT is sent to an HTTP/2 endpoint whose settings do not enable it.
 #[test]
 fn an_endpoint_without_tunnels_gets_no_websocket() {
     let (backend, authority) = (Http2Backend::named("plain"), Authority::new());
@@ -174,7 +174,7 @@ fn a_tunnel_that_is_cut_is_cut_on_both_sides() {
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
     let cancelled = VarInt::from_u32(0x10c);
-    // The client resets what it sends, or wants to hear no more.
+    // The client sends RESET_STREAM or STOP_SENDING.
     for stops in [false, true] {
         let mut tunnel = ask(&client, "/");
         tunnel.head();
@@ -210,7 +210,7 @@ fn an_endpoint_that_breaks_off_resets_the_stream() {
     assert_eq!(tunnel.frame(), Err(REQUEST_CANCELLED));
 }
 
-/// RFC 9114 §4.4: a tunnel has no trailers, and nothing but data.
+/// RFC 9114 §4.4: a tunnel carries only data, and no trailers.
 #[test]
 fn other_frames_in_a_tunnel_end_the_connection() {
     let (backend, authority) = (shouting(), Authority::new());
@@ -229,7 +229,7 @@ fn other_frames_in_a_tunnel_end_the_connection() {
     assert_eq!(client.closed_with(), FRAME_UNEXPECTED, "before there is a tunnel");
 }
 
-/// What runs when the proxy drains goes on to its end, and its connection with it.
+/// A tunnel that is open when the proxy drains runs to completion, and keeps its connection open.
 #[test]
 fn a_tunnel_outlives_the_beginning_of_a_drain() {
     let (backend, authority) = (shouting(), Authority::new());
@@ -242,7 +242,7 @@ fn a_tunnel_outlives_the_beginning_of_a_drain() {
         let drain = Drain { delay: Duration::ZERO, timeout: Duration::from_secs(10) };
         (proxy.drain(drain), proxy)
     });
-    // Beyond the time for which new streams are still taken.
+    // Longer than the period in which new streams are still accepted.
     eventually(|| {
         let refused = client.run(async {
             let (mut send, mut receive) = client.quic.open_bi().await.unwrap();
@@ -278,7 +278,7 @@ fn a_silent_tunnel_lives_on() {
     assert_eq!(tunnel.data(4), "PING");
 }
 
-/// Larger than every window, both ways at once.
+/// More than any flow-control window, in both directions at once.
 #[test]
 fn a_tunnel_carries_any_amount_both_ways() {
     let length = 3 << 20;

@@ -1,5 +1,5 @@
-//! HTTP/2 from clients: what its framing lets through and HTTP/1.1 would take for framing. The same validation serves
-//! all versions, so that no field of a stream becomes a line of its own.
+//! Downstream HTTP/2: input that HTTP/2 framing allows, but that HTTP/1.1 would read as framing. All versions share
+//! the same validation, so that no field can inject a line.
 
 use super::Stage;
 use super::recorder::Message;
@@ -17,7 +17,7 @@ pub(crate) struct Case {
 const POST: [(&str, &str); 4] =
     [(":method", "POST"), (":scheme", "http"), (":path", "/h"), (":authority", "a")];
 
-/// All of them.
+/// All cases.
 pub(crate) fn cases() -> Vec<Case> {
     [valid(), framing(), fields(), pseudo_fields()].into_iter().flatten().collect()
 }
@@ -27,7 +27,7 @@ fn with(name: &'static str, more: &[(&'static str, &'static str)], body: &'stati
     Case { name, fields: POST.iter().chain(more).copied().collect(), body, served: None }
 }
 
-/// A POST with another field in the place of one of its own.
+/// A POST with one of its fields replaced.
 fn instead(name: &'static str, place: usize, field: (&'static str, &'static str)) -> Case {
     let mut fields = POST.to_vec();
     fields[place] = field;
@@ -39,7 +39,7 @@ fn serves(case: Case) -> Case {
     Case { served, ..case }
 }
 
-/// What is served.
+/// Valid requests.
 fn valid() -> Vec<Case> {
     vec![
         serves(with("no length", &[], "hi")),
@@ -158,8 +158,8 @@ fn no_field_of_a_stream_becomes_framing() {
     }
 }
 
-/// A stream that ends in an empty frame, as most clients' streams do, is one body to a backend of HTTP/1.1, ended once:
-/// what comes next on the pooled connection is in step.
+/// A stream that ends with an empty frame, as most do, reaches an HTTP/1.1 backend as one body with one terminator,
+/// so the pooled connection stays synchronized.
 #[test]
 fn an_empty_last_frame_ends_a_body_once() {
     const END_STREAM: u8 = 0x1;
@@ -184,8 +184,8 @@ fn an_empty_last_frame_ends_a_body_once() {
             let fields: Vec<_> = POST.into_iter().chain(length).collect();
             client.send(&frame(1, END_HEADERS, stream, &block(&fields)));
             client.send(&frame(0, 0, stream, b"hi"));
-            let mark = client.mark(); // a body of its length is answered before its stream ends
-            client.ping(); // what has come is on its way before the end comes
+            let mark = client.mark(); // with Content-Length, the response arrives before the stream ends
+            client.ping(); // the data is forwarded before the end arrives
             end(stream).iter().for_each(|frame| client.send(frame));
             assert!(client.until_after(mark, b"POST /h hi"), "{name}");
             assert_eq!(stage.recorder.taken(), [Message::new("POST", "/h", "hi")], "{name}, {length:?}");

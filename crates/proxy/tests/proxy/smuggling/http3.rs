@@ -1,4 +1,4 @@
-//! The same over HTTP/3, from the cases of [`http2`](super::http2): what differs is the framing, not what must not pass.
+//! The cases of [`http2`](super::http2) over HTTP/3. Only the framing differs.
 
 use super::Stage;
 use super::http2::{Case, cases};
@@ -19,7 +19,7 @@ fn no_field_of_a_stream_becomes_framing() {
         .backend("web", &[recorder.address]);
     let stage = Stage { running: Running::start(&gateway), recorder };
     for Case { name, fields, body, served } in cases() {
-        // Nothing takes the fragment away before the path is looked at, so that it is refused.
+        // The fragment is not stripped before the path is validated, so the request is rejected.
         let served = served.filter(|_| !name.contains("fragment"));
         let client = Http3::connect(stage.running.quic(), "a", authority.client(&["h3"])).unwrap();
         let mut bytes = frame(HEADERS, &section(&fields));

@@ -1,10 +1,10 @@
-//! A backend that takes nothing but the strictest HTTP/1.1, keeps every message, and responds with it.
+//! A backend that accepts only strict HTTP/1.1, and records and echoes every message.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-/// A request as it came.
+/// A request as received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Message {
     pub(crate) method: String,
@@ -21,7 +21,7 @@ impl Message {
         Message::new("GET", target, "")
     }
 
-    /// What the response to it says; nothing to HEAD.
+    /// The body of its response, which is empty for HEAD.
     pub(crate) fn echoed(&self) -> String {
         match self.method.as_str() {
             "HEAD" => String::new(),
@@ -51,13 +51,13 @@ impl Recorder {
         Recorder { address, messages }
     }
 
-    /// What has come since the last time.
+    /// The messages received since the last call.
     pub(crate) fn taken(&self) -> Vec<Message> {
         std::mem::take(&mut *self.messages.lock().unwrap())
     }
 }
 
-/// Reads messages to the end of the connection. What is out of step is kept too, as a message that nobody expects.
+/// Reads messages until the connection closes. Unparsable bytes are recorded too, as an unexpected message.
 fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
     let _ = stream.set_nodelay(true);
     let mut input = Vec::new();
@@ -66,7 +66,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
             Ok(Some((message, len))) => {
                 input.drain(..len);
                 let body = message.echoed();
-                // A response to HEAD has no body, and says nothing of one.
+                // A response to HEAD has no body, and a Content-Length of 0.
                 let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
                 kept.lock().unwrap().push(message);
                 if stream.write_all(answer.as_bytes()).is_err() {
@@ -77,7 +77,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
                 let mut buffer = [0; 16 * 1024];
                 match stream.read(&mut buffer) {
                     Ok(read @ 1..) => input.extend_from_slice(&buffer[..read]),
-                    Ok(0) | Err(_) => return, // in the middle of a message: it was given up, and is none
+                    Ok(0) | Err(_) => return, // an aborted message does not count
                 }
             }
             Err(fault) => {
@@ -92,7 +92,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
     }
 }
 
-/// The first message and its length; none if it is not whole yet.
+/// The first message and its length, or `None` if it is incomplete.
 fn parse(input: &[u8]) -> Result<Option<(Message, usize)>, &'static str> {
     let Some(end) = find(input, b"\r\n\r\n") else { return Ok(None) };
     let head = std::str::from_utf8(&input[..end]).or(Ok::<_, &'static str>(""))?;
@@ -143,7 +143,7 @@ fn parse(input: &[u8]) -> Result<Option<(Message, usize)>, &'static str> {
     Ok(body.map(|(body, len)| (Message::new(method, target, &body), len)))
 }
 
-/// A chunked body, without extensions and trailers that would frame, and where it ends.
+/// A chunked body and its end offset. Extensions and framing trailers are not accepted.
 fn chunks(input: &[u8], mut at: usize) -> Result<Option<(String, usize)>, &'static str> {
     let mut body = String::new();
     loop {

@@ -3,7 +3,7 @@
 use super::Exchange;
 use super::recorder::Message;
 
-/// All of them.
+/// All cases.
 pub(crate) fn exchanges() -> Vec<Exchange> {
     let lists =
         [lengths(), codings(), both(), lines(), names(), requests(), hosts(), chunks(), after_a_request()];
@@ -110,12 +110,12 @@ fn codings() -> Vec<Exchange> {
         "transfer-encoding: chunked\r\nTRANSFER-ENCODING: chunked",
     ];
     let several = several.into_iter().map(|lines| post(format!("{lines:?}"), lines));
-    // HTTP/1.0 knows no transfer codings: a proxy of that time would take the body for the next request.
+    // HTTP/1.0 has no transfer codings: an HTTP/1.0 proxy would read the body as the next request.
     let old = format!("POST /r HTTP/1.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n{SMUGGLED}");
     single.chain(several).chain([Exchange::refused("a coding in HTTP/1.0", old, 400)]).collect()
 }
 
-/// RFC 9112 §6.1: both framings are an attack.
+/// RFC 9112 §6.1: Content-Length together with Transfer-Encoding is an attack.
 fn both() -> Vec<Exchange> {
     let mut all = Vec::new();
     for length in ["0", "5", "44", "x"] {
@@ -129,7 +129,7 @@ fn both() -> Vec<Exchange> {
     all
 }
 
-/// RFC 9112 §2.2, §5.2: lines end with CR LF, and none is continued.
+/// RFC 9112 §2.2, §5.2: lines end with CRLF, and are never folded.
 fn lines() -> Vec<Exchange> {
     let cases: [(&str, &str); 22] = [
         ("bare LF everywhere", "GET /r HTTP/1.1\nHost: a\n\n"),
@@ -161,7 +161,7 @@ fn lines() -> Vec<Exchange> {
     cases.into_iter().map(|(name, bytes)| Exchange::refused(name, bytes, 400)).collect()
 }
 
-/// RFC 9110 §5.1: names are tokens, and nothing stands between name and colon.
+/// RFC 9110 §5.1: names are tokens, directly followed by the colon.
 fn names() -> Vec<Exchange> {
     let within = "\0\x01\t\x0b\x0c\x1b \"(),/;<=>?@[\\]{}\x7f".chars();
     let within = within.map(|c| format!("Trans{c}fer: y"));
@@ -250,8 +250,8 @@ fn hosts() -> Vec<Exchange> {
     all.collect()
 }
 
-/// RFC 9112 §7.1. The head is valid and on its way when the fault comes: the message never becomes whole, and what
-/// follows is no request.
+/// RFC 9112 §7.1. The head is valid and already forwarded when the error occurs. The message never completes, and
+/// the bytes after it are not read as a request.
 fn chunks() -> Vec<Exchange> {
     let bodies = [
         "5\nhello\r\n0\r\n\r\n",
@@ -299,7 +299,7 @@ fn chunks() -> Vec<Exchange> {
     all.collect()
 }
 
-/// A valid request is answered, and the fault after it ends the connection.
+/// A valid request gets its response, and the error after it closes the connection.
 fn after_a_request() -> Vec<Exchange> {
     let cases = [
         ("a length that is none", "POST /r HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n"),

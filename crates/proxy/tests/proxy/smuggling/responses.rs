@@ -1,5 +1,5 @@
-//! The other direction: a backend whose responses could be framed in two ways. The client gets 502 or a cut connection,
-//! never two responses for one, and the backend's connection serves nobody else.
+//! Ambiguously framed backend responses. The client gets 502 or an aborted connection, never two responses to one
+//! request, and the backend connection is not reused.
 
 use std::sync::Mutex;
 
@@ -13,7 +13,7 @@ pub(crate) fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)>
     unbelievable.chain(followed).collect()
 }
 
-/// Heads that are no HTTP/1.1, or say two things.
+/// Heads that are malformed or contradictory.
 fn heads() -> Vec<(&'static str, &'static str)> {
     vec![
         (
@@ -48,7 +48,7 @@ fn heads() -> Vec<(&'static str, &'static str)> {
     ]
 }
 
-/// Bodies that are not what their heads said.
+/// Bodies that do not match their heads.
 fn bodies() -> Vec<(&'static str, &'static str)> {
     vec![
         (
@@ -66,7 +66,7 @@ fn bodies() -> Vec<(&'static str, &'static str)> {
     ]
 }
 
-/// Whole responses, with something behind them that nobody asked for.
+/// Complete responses followed by unsolicited bytes.
 fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
     vec![
         (
@@ -108,7 +108,7 @@ fn an_ambiguous_response_is_no_response() {
                 assert_eq!(all[0].1, body, "{name}: {heard:?}");
             }
             None => {
-                // Before the head is believed it is 502; after that nothing but a cut can tell.
+                // An error in the head gives 502. A later one can only abort the connection.
                 let refused = heard.starts_with("HTTP/1.1 502 ");
                 let cut = heard.is_empty() || heard.contains("chunked") && !heard.ends_with("0\r\n\r\n");
                 assert!(refused || cut, "{name}: {heard:?}");

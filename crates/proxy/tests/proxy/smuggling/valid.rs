@@ -1,9 +1,9 @@
-//! What must be served: unusual, but framed in one way only.
+//! Unusual but unambiguous requests, which must be served.
 
 use super::Exchange;
 use super::recorder::Message;
 
-/// All of them.
+/// All cases.
 pub(crate) fn exchanges() -> Vec<Exchange> {
     [targets(), fields(), bodies(), chunked(), connections(), pipelines()].concat_all()
 }
@@ -19,7 +19,7 @@ impl<const N: usize> ConcatAll for [Vec<Exchange>; N] {
     }
 }
 
-/// A GET with these lines beside Host.
+/// A GET with these header lines in addition to Host.
 fn get_with(name: impl Into<String>, lines: &str) -> Exchange {
     let bytes = format!("GET /f HTTP/1.1\r\nHost: a\r\n{lines}Connection: close\r\n\r\n");
     Exchange::served(name, bytes, vec![Message::get("/f")])
@@ -84,7 +84,7 @@ fn fields() -> Vec<Exchange> {
         get_with("a cookie", "Cookie: a=b; c=\"d\"\r\n"),
         get_with("a range", "Range: bytes=0-5\r\n"),
         get_with("a length of nothing", "Content-Length: 0\r\n"),
-        // A token that nobody acts upon; the list is dropped as a whole.
+        // A token without effect. The whole list is dropped.
         get_with("a Trailer that nobody sends", "Trailer: X\r\n"),
     ];
     let mut beyond = b"GET /f HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: ".to_vec();
@@ -141,7 +141,7 @@ fn bodies() -> Vec<Exchange> {
     all
 }
 
-/// A chunked POST whose body after the head is this, and means that.
+/// A chunked POST with this encoded body, and the body that it decodes to.
 fn post(name: impl Into<String>, body: &str, meaning: &str) -> Exchange {
     let bytes = format!(
         "POST /c HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n{body}"
@@ -180,7 +180,7 @@ fn chunked() -> Vec<Exchange> {
     all
 }
 
-/// What `Connection` and `Upgrade` say concerns this connection alone.
+/// `Connection` and `Upgrade` are hop-by-hop.
 fn connections() -> Vec<Exchange> {
     let framed = |name: &str, lines: &str| {
         let bytes = format!("POST /u HTTP/1.1\r\nHost: a\r\n{lines}Content-Length: 2\r\n\r\nhi");

@@ -1,4 +1,4 @@
-//! Backends that follow a script, a thread a connection.
+//! Scripted backends, with one thread per connection.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -64,7 +64,7 @@ impl Connection {
         super::eventually(|| self.client.stream.take_error().unwrap());
     }
 
-    /// Lets the connection end with a reset.
+    /// Resets the connection.
     pub(crate) fn reset(&self) {
         let socket = socket2::SockRef::from(&self.client.stream);
         socket.set_linger(Some(std::time::Duration::ZERO)).unwrap();
@@ -74,7 +74,7 @@ impl Connection {
         let _ = self.client.stream.shutdown(Shutdown::Write);
     }
 
-    /// Everything to the end of the connection.
+    /// Reads until the connection closes.
     pub(crate) fn rest(&mut self) -> String {
         self.client.rest()
     }
@@ -112,7 +112,7 @@ impl Backend {
         })
     }
 
-    /// Takes a request and never answers.
+    /// Reads a request and never responds.
     pub(crate) fn silent() -> Backend {
         Backend::scripted(|connection| {
             connection.request();
@@ -120,7 +120,7 @@ impl Backend {
         })
     }
 
-    /// Responds to a request with `late` once it is told to.
+    /// Responds to a request with `late` when signalled.
     pub(crate) fn late() -> (Backend, Sender<()>) {
         let (go, gone) = channel();
         let gone = Mutex::new(gone);
@@ -137,7 +137,7 @@ impl Backend {
         self.heads.recv_timeout(PATIENCE).expect("a request in time")
     }
 
-    /// Whether no request came that was not asked for.
+    /// Whether no unread request has arrived.
     pub(crate) fn no_more_heads(&self) -> bool {
         self.heads.try_recv().is_err()
     }
@@ -148,13 +148,13 @@ impl Backend {
     }
 }
 
-/// An address at which nobody listens.
+/// An address that refuses connections.
 pub(crate) fn nobody() -> SocketAddr {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     listener.local_addr().unwrap()
 }
 
-/// An address at which connecting takes forever, as long as the sockets live: its queue is full.
+/// An address where connects hang while the sockets live, because its accept queue is full.
 pub(crate) fn full_backlog() -> (Vec<socket2::Socket>, SocketAddr) {
     let socket = || socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
     let listener = socket();
@@ -165,7 +165,7 @@ pub(crate) fn full_backlog() -> (Vec<socket2::Socket>, SocketAddr) {
     for _ in 0..3 {
         let waiting = socket();
         waiting.set_nonblocking(true).unwrap();
-        let _ = waiting.connect(&address); // it is still under way
+        let _ = waiting.connect(&address); // the connect is still pending
         sockets.push(waiting);
     }
     (sockets, address.as_socket().unwrap())

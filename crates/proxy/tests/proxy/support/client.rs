@@ -1,4 +1,4 @@
-//! A client that sends bytes as they are given and reads answers strictly.
+//! A client that sends raw bytes and parses responses strictly.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -11,7 +11,7 @@ pub(crate) struct Client<S = TcpStream> {
     input: Vec<u8>,
 }
 
-/// A response, whole.
+/// A complete response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -36,7 +36,7 @@ impl Client {
         Client::over(stream)
     }
 
-    /// Says that nothing more will be sent.
+    /// Half-closes the connection.
     pub(crate) fn half_close(&self) {
         self.stream.shutdown(Shutdown::Write).unwrap();
     }
@@ -82,7 +82,7 @@ impl<S: Read + Write> Client<S> {
         std::mem::replace(&mut self.input, rest)
     }
 
-    /// Everything to the end of the connection, which must be a close or a reset.
+    /// Reads until the connection is closed or reset.
     pub(crate) fn rest(&mut self) -> String {
         let mut buffer = [0; 16 * 1024];
         loop {

@@ -1,4 +1,4 @@
-//! A client of HTTP/2, and frames by hand for what no client would send.
+//! An HTTP/2 client, and raw frames for what no real client would send.
 
 use std::future::poll_fn;
 use std::io::{Read, Write};
@@ -26,7 +26,7 @@ pub(crate) struct Http2 {
     pub(crate) ended: tokio::task::JoinHandle<Result<(), h2::Error>>,
 }
 
-/// A response, whole.
+/// A complete response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) head: Response<()>,
@@ -40,7 +40,7 @@ impl Answer {
     }
 }
 
-/// Runs a test of HTTP/2.
+/// Runs an HTTP/2 test.
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async { tokio::time::timeout(PATIENCE * 2, test).await.expect("in time") });
@@ -79,7 +79,7 @@ impl Http2 {
         self.send.poll_ready(cx)
     }
 
-    /// Whether the server has said that streams can become tunnels (RFC 8441).
+    /// Whether the server has enabled extended CONNECT (RFC 8441).
     pub(crate) fn tunnels(&self) -> bool {
         self.send.is_extended_connect_protocol_enabled()
     }
@@ -133,10 +133,10 @@ pub(crate) fn preface() -> Vec<u8> {
     [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, b"")].concat()
 }
 
-/// A header block for GET / of host `a`, by the static table of HPACK.
+/// A header block for `GET /` on host `a`, encoded with HPACK's static table.
 pub(crate) const GET: &[u8] = b"\x82\x86\x84\x41\x01a";
 
-/// The error code of the GOAWAY in what a connection said to its end; none if there is none.
+/// The error code of the GOAWAY in a connection's received bytes, if there is one.
 pub(crate) fn goaway(mut bytes: &[u8]) -> Option<u32> {
     let mut code = None;
     while bytes.len() >= 9 {
@@ -171,7 +171,7 @@ pub(crate) fn shout(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     heard
 }
 
-/// A connection of frames by hand.
+/// A connection that sends raw frames.
 pub(crate) struct Raw {
     stream: std::net::TcpStream,
     heard: Vec<u8>,

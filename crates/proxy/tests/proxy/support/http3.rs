@@ -1,4 +1,4 @@
-//! A client of HTTP/3: another implementation of it (`h3`) for what is valid, and bytes on QUIC streams for the rest.
+//! An HTTP/3 client: the independent `h3` crate for valid requests, and raw QUIC streams for the rest.
 
 mod bare;
 
@@ -20,7 +20,7 @@ pub(crate) use self::bare::{Bare, Dialogue, frame, section};
 
 type Requests = h3::client::SendRequest<h3_quinn::OpenStreams, Bytes>;
 
-/// How much of a response the client takes without reading it, in bytes.
+/// The client's receive window for a response, in bytes.
 pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
 
 /// The client's keepalive interval.
@@ -43,7 +43,7 @@ impl Default for Settings {
     }
 }
 
-/// A connection of another implementation of HTTP/3.
+/// A connection that uses the `h3` crate.
 pub(crate) struct Http3 {
     bare: Bare,
     requests: Requests,
@@ -114,7 +114,7 @@ impl Http3 {
         Http3::connect_with(address, name, config, Settings::default())
     }
 
-    /// The same of a client with these settings.
+    /// The same, with these client settings.
     pub(crate) fn connect_with(
         address: SocketAddr,
         name: &str,
@@ -134,7 +134,7 @@ impl Http3 {
         Ok(Http3 { bare: Bare { runtime, endpoint, quic }, requests })
     }
 
-    /// The datagrams with which a client begins.
+    /// The client's first datagrams.
     pub(crate) fn hello(name: &str, config: ClientConfig) -> Vec<Vec<u8>> {
         let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         server.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
@@ -152,12 +152,12 @@ impl Http3 {
         datagrams.take(2).collect() // one is too small for a post-quantum key share
     }
 
-    /// A connection on which the client has said nothing of HTTP/3.
+    /// A connection on which the client has sent no HTTP/3 data.
     pub(crate) fn bare(address: SocketAddr, name: &str, config: ClientConfig) -> Bare {
         Http3::bare_with(address, name, config, Settings::default())
     }
 
-    /// The same of a client with these settings.
+    /// The same, with these client settings.
     pub(crate) fn bare_with(
         address: SocketAddr,
         name: &str,
@@ -179,7 +179,7 @@ impl Http3 {
         self.run(self.exchanged(request, body, trailers))
     }
 
-    /// The same while the client's port changes again and again; and how often it did.
+    /// The same while the client's port keeps changing. Also returns the number of changes.
     pub(crate) fn exchange_moving(&self, request: Request<()>, body: &[u8]) -> (Answer, usize) {
         let moves = std::cell::Cell::new(0);
         let moving = async {
@@ -229,7 +229,7 @@ impl Http3 {
                 Ok(Answer { status: parts.status.as_u16(), head: parts.headers, body, trailers })
             };
             let (sent, received) = tokio::join!(sending, receiving);
-            let _: Result<(), h3::error::StreamError> = sent; // an answer may come before the request's end
+            let _: Result<(), h3::error::StreamError> = sent; // the response may arrive before the request ends
             received
         }
     }
@@ -238,13 +238,13 @@ impl Http3 {
         self.exchange(request("GET", host, path), b"", None).unwrap()
     }
 
-    /// Goes on at another port, as behind a NAT that has forgotten it.
+    /// Continues from another port, as after NAT rebinding.
     pub(crate) fn rebind(&self) {
         let socket = socket(self.quic.remote_address());
         self.run(async { self.endpoint.rebind(socket).unwrap() });
     }
 
-    /// Whether a ticket for this name allows requests before the handshake.
+    /// Whether a ticket for this name allows 0-RTT.
     pub(crate) fn allows_early_data(&self, address: SocketAddr, name: &str, config: ClientConfig) -> bool {
         let _entered = self.runtime.enter();
         let config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(config).unwrap()));

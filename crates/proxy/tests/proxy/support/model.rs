@@ -22,7 +22,7 @@ pub(crate) struct Gateway {
     listeners: Vec<Arc<Listener>>,
     backends: BTreeMap<String, Vec<Endpoint>>,
     tls: BTreeMap<String, Arc<UpstreamTls>>,
-    /// Beside 127.0.0.1, or instead of it.
+    /// In addition to 127.0.0.1, or instead of it.
     also: Vec<IpAddr>,
     instead: Option<IpAddr>,
 }
@@ -43,7 +43,7 @@ pub(crate) fn cluster_key(name: &str, protocol: UpstreamProtocol) -> ClusterKey 
     ClusterKey { endpoints: EndpointsKey { origin: origin("Service", name), port: 80, transport }, protocol }
 }
 
-/// A route at L4, younger than those before it in the alphabet, to backends with weights.
+/// An L4 route to weighted backends. Routes are ordered in age by their names, oldest first.
 pub(crate) fn l4_route(
     name: &str,
     hostnames: &[&str],
@@ -95,7 +95,7 @@ impl Rules {
         self
     }
 
-    /// A rule for gRPC calls; empty names are any.
+    /// A rule for gRPC calls. An empty name matches any.
     pub(crate) fn call(mut self, service: &str, method: &str, action: Action) -> Rules {
         let name = |name: &str| (!name.is_empty()).then(|| ValueMatch::Exact(name.into()));
         let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
@@ -131,7 +131,7 @@ impl Rules {
         self
     }
 
-    /// What is tried again of the last rule.
+    /// The retry policy of the last rule.
     pub(crate) fn retry(mut self, retry: Retry) -> Rules {
         self.rules.last_mut().unwrap().retry = Some(retry);
         self
@@ -184,7 +184,7 @@ impl Gateway {
         self
     }
 
-    /// A listener at L4.
+    /// An L4 listener.
     pub(crate) fn below(self, hostname: &str, protocol: ListenerProtocol) -> Gateway {
         let mut gateway = self.listener(hostname, protocol, Rules::new());
         Arc::make_mut(gateway.listeners.last_mut().unwrap()).routes = Default::default();
@@ -205,13 +205,13 @@ impl Gateway {
         self
     }
 
-    /// How TLS is spoken to a backend.
+    /// Sets a backend's TLS settings.
     pub(crate) fn tls(mut self, backend: &str, tls: UpstreamTls) -> Gateway {
         self.tls.insert(backend.to_owned(), Arc::new(tls));
         self
     }
 
-    /// What runs on every request of the last listener.
+    /// Sets the filters of the last listener.
     pub(crate) fn filtered(mut self, filters: ListenerFilters) -> Gateway {
         Arc::make_mut(self.listeners.last_mut().unwrap()).filters = filters;
         self

@@ -54,18 +54,18 @@ impl Authority {
         &self.own
     }
 
-    /// Its certificate, as an object holds it for others to trust.
+    /// Its certificate, as a trust anchor.
     pub(crate) fn bundle(&self) -> Arc<CaBundle> {
         Arc::new(CaBundle::parse(origin("ConfigMap", "ca"), self.ca.pem().as_bytes()).unwrap())
     }
 
-    /// A verifier of clients to which it has issued certificates.
+    /// A verifier for the client certificates that it issued.
     pub(crate) fn client_verifier(&self) -> Arc<dyn ClientCertVerifier> {
         let provider = Arc::new(default_provider());
         WebPkiClientVerifier::builder_with_provider(self.ca.roots(), provider).build().unwrap()
     }
 
-    /// A verifier of servers to which it has issued certificates.
+    /// A verifier for the server certificates that it issued.
     pub(crate) fn server_verifier(&self) -> Arc<dyn ServerCertVerifier> {
         let provider = Arc::new(default_provider());
         WebPkiServerVerifier::builder_with_provider(self.ca.roots(), provider).build().unwrap()
@@ -112,7 +112,7 @@ impl Authority {
         config
     }
 
-    /// A client's settings, which show a certificate if there is one.
+    /// Client settings that present a certificate, if given.
     pub(crate) fn client_showing(&self, alpn: &[&str], own: Option<&Certificate>) -> ClientConfig {
         let mut config = self.client(alpn);
         if let Some(own) = own {
@@ -122,12 +122,12 @@ impl Authority {
         config
     }
 
-    /// A client's settings with other cryptography.
+    /// Client settings with a different crypto provider.
     pub(crate) fn client_with(&self, provider: CryptoProvider) -> ClientConfig {
         self.config(provider, rustls::ALL_VERSIONS)
     }
 
-    /// A client's settings with one version.
+    /// Client settings for one TLS version.
     pub(crate) fn client_for(&self, version: &'static SupportedProtocolVersion) -> ClientConfig {
         self.config(default_provider(), &[version])
     }

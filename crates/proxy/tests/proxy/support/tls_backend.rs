@@ -1,4 +1,4 @@
-//! Backends that speak TLS, a thread a connection.
+//! TLS backends, with one thread per connection.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -26,7 +26,7 @@ pub(crate) struct TlsBackend {
 pub(crate) struct Handshake {
     pub(crate) server_name: Option<String>,
     pub(crate) alpn: Option<Vec<u8>>,
-    /// The client's leaf.
+    /// The client's leaf certificate.
     pub(crate) client: Option<Vec<u8>>,
     pub(crate) resumed: bool,
 }
@@ -38,7 +38,7 @@ impl TlsBackend {
         TlsBackend::with(config(certificate, None), answering(name))
     }
 
-    /// A backend that demands a client certificate of an authority.
+    /// A backend that requires a client certificate from a CA.
     pub(crate) fn guarded(name: &'static str, certificate: &Certificate, by: &Authority) -> TlsBackend {
         TlsBackend::with(config(certificate, Some(by)), answering(name))
     }
@@ -77,7 +77,7 @@ impl TlsBackend {
         self.seen.recv_timeout(PATIENCE).expect("a connection in time").expect_err("no handshake")
     }
 
-    /// Whether nobody connected whom nobody asked about.
+    /// Whether no unread handshake has been recorded.
     pub(crate) fn no_more_connections(&self) -> bool {
         self.seen.try_recv().is_err()
     }

@@ -1,4 +1,4 @@
-# A Gateway all of whose telemetry an EnvoyProxy chooses.
+# A Gateway whose EnvoyProxy configures every kind of telemetry.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata: {name: any}

@@ -126,7 +126,7 @@ static NAMES: LazyLock<Map<&'static [u8], Vec<usize>>> = LazyLock::new(|| {
     names
 });
 
-/// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), as short as it is without a Huffman code. Names are lower case.
+/// Writes a field line (RFC 9204 §4.5.2, §4.5.4, §4.5.6), in its shortest form without Huffman coding. Names are lower case.
 pub(in super::super) fn write_field(into: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     let indexes = NAMES.get(name).map(Vec::as_slice).unwrap_or_default();
     let is_whole = |index: &&usize| TABLE.get(**index).is_some_and(|(_, known)| known.as_bytes() == value);

@@ -1,11 +1,11 @@
-//! Frames and field sections by hand.
+//! Raw HTTP/3 frames and field sections.
 
 use quinn::{ConnectionError, Endpoint, ReadToEndError, VarInt};
 use tokio::runtime::Runtime;
 
 use crate::support::PATIENCE;
 
-/// A connection on which HTTP/3 is spoken by hand.
+/// A connection that sends raw HTTP/3 frames.
 pub(crate) struct Bare {
     pub(super) runtime: Runtime,
     pub(crate) endpoint: Endpoint,
@@ -13,7 +13,7 @@ pub(crate) struct Bare {
 }
 
 impl Bare {
-    /// Sends bytes on a stream of their own, and its end; returns everything that is answered.
+    /// Sends bytes on a new stream, finishes it, and returns everything received.
     pub(crate) fn raw(&self, bytes: &[u8]) -> Result<Vec<u8>, ReadToEndError> {
         self.run(async {
             let (mut send, mut receive) = self.quic.open_bi().await.unwrap();
@@ -31,7 +31,7 @@ impl Bare {
         dialogue
     }
 
-    /// Sends bytes on a stream whose response nobody reads.
+    /// Sends bytes on a stream without reading the response.
     pub(crate) fn unread(&self, bytes: &[u8]) -> (quinn::SendStream, quinn::RecvStream) {
         self.run(async {
             let (mut send, receive) = self.quic.open_bi().await.unwrap();
@@ -41,7 +41,7 @@ impl Bare {
         })
     }
 
-    /// Sends bytes on a stream of one direction, which stays open.
+    /// Sends bytes on a unidirectional stream, which stays open.
     pub(crate) fn one_way(&self, bytes: &[u8]) -> quinn::SendStream {
         self.run(async {
             let mut stream = self.quic.open_uni().await.unwrap();
@@ -58,7 +58,7 @@ impl Bare {
         heard
     }
 
-    /// Wants to hear nothing of the first stream that the server has opened.
+    /// Sends STOP_SENDING on the first stream that the server opened.
     pub(crate) fn refuse(&self) {
         self.run(async { self.quic.accept_uni().await.unwrap().stop(VarInt::from_u32(0x100)).unwrap() });
     }
@@ -89,7 +89,7 @@ async fn in_time<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(PATIENCE, future).await.expect("in time")
 }
 
-/// A stream on which both sides say something in turn.
+/// A bidirectional stream on which the two sides take turns.
 pub(crate) struct Dialogue<'c> {
     client: &'c Bare,
     pub(crate) send: quinn::SendStream,
@@ -102,7 +102,7 @@ impl Dialogue<'_> {
         self.client.run(self.send.write_all(bytes)).unwrap();
     }
 
-    /// The next frame, its kind and its payload; none at the end of the stream, and the code of a reset.
+    /// The next frame's type and payload, `None` at the end of the stream, or the code of a reset.
     pub(crate) fn frame(&mut self) -> Result<Option<(u8, Vec<u8>)>, u64> {
         loop {
             if let Some((kind, length, rest)) = header(&self.heard)
@@ -125,7 +125,7 @@ impl Dialogue<'_> {
         }
     }
 
-    /// The status of the next frame, a head, and the text of that.
+    /// The status and text of the next frame, which must be HEADERS.
     pub(crate) fn head(&mut self) -> (u16, String) {
         let (kind, section) = self.frame().unwrap().unwrap();
         assert_eq!(kind, 1);
@@ -144,7 +144,7 @@ impl Dialogue<'_> {
     }
 }
 
-/// A frame's kind and length at the beginning of bytes, and what follows.
+/// Splits a frame's type and length from the bytes that follow.
 fn header(bytes: &[u8]) -> Option<(u8, usize, &[u8])> {
     let (kind, rest) = bytes.split_first()?;
     let size = 1 << (rest.first()? >> 6);
