@@ -15,9 +15,9 @@ use tokio::time::sleep;
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads the three files from a directory.
-pub(crate) fn read(folder: &Path) -> Result<IssuedCertificate, String> {
+pub(crate) fn read(directory: &Path) -> Result<IssuedCertificate, String> {
     IssuedCertificate::read(|name| {
-        std::fs::read_to_string(folder.join(name)).map_err(|error| format!("{name}: {error}"))
+        std::fs::read_to_string(directory.join(name)).map_err(|error| format!("{name}: {error}"))
     })
 }
 
@@ -45,16 +45,16 @@ pub(crate) fn key(own: &IssuedCertificate) -> Result<PrivateKeyDer<'static>, Str
 /// Polls a directory and sends the result of `make` whenever its files change, until all receivers are dropped.
 /// `own` is the content already loaded.
 pub(crate) fn follow<T: Send + Sync + 'static>(
-    folder: &Path,
+    directory: &Path,
     mut own: Option<IssuedCertificate>,
     sender: watch::Sender<Option<Arc<T>>>,
     make: impl Fn(&IssuedCertificate) -> Result<T, String> + Send + 'static,
 ) {
-    let folder = folder.to_owned();
+    let directory = directory.to_owned();
     tokio::spawn(async move {
         let mut known = None;
         loop {
-            let found = read(&folder).and_then(|new| match own.as_ref() == Some(&new) {
+            let found = read(&directory).and_then(|new| match own.as_ref() == Some(&new) {
                 true => Ok(None),
                 false => make(&new).map(|made| Some((new, made))),
             });
@@ -70,8 +70,8 @@ pub(crate) fn follow<T: Send + Sync + 'static>(
                 // The files may be in the middle of an update.
                 Err(problem) => {
                     if known.as_ref() != Some(&problem) {
-                        let folder = folder.display();
-                        tracing::warn!(%folder, "cannot load the xDS certificates: {problem}");
+                        let directory = directory.display();
+                        tracing::warn!(%directory, "cannot load the xDS certificates: {problem}");
                     }
                     known = Some(problem);
                 }

@@ -23,23 +23,24 @@ pub struct ProcessOverrides {
 impl ProcessOverrides {
     /// The drain timing: from these overrides, else from the EnvoyProxy, else the defaults.
     pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
-        let said = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
+        let configured = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
             let ending = DrainConfig::of(Some(settings));
             Drain {
                 delay: ending.delay.saturating_add(ending.at_least),
                 timeout: ending.at_most.saturating_sub(ending.at_least),
             }
         });
-        let said = said.unwrap_or(Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) });
+        let configured =
+            configured.unwrap_or(Drain { delay: Duration::ZERO, timeout: Duration::from_secs(60) });
         Drain {
-            delay: self.drain_delay.unwrap_or(said.delay),
-            timeout: self.drain_timeout.unwrap_or(said.timeout),
+            delay: self.drain_delay.unwrap_or(configured.delay),
+            timeout: self.drain_timeout.unwrap_or(configured.timeout),
         }
     }
 
     /// The number of worker threads: from these overrides, else from the EnvoyProxy.
     pub fn workers(&self, settings: Option<&EnvoyProxySpec>) -> Option<usize> {
-        let said = || usize::try_from(settings?.concurrency?).ok().filter(|workers| *workers > 0);
-        self.workers.or_else(said).map(|workers| workers.min(MAX_WORKERS))
+        let configured = || usize::try_from(settings?.concurrency?).ok().filter(|workers| *workers > 0);
+        self.workers.or_else(configured).map(|workers| workers.min(MAX_WORKERS))
     }
 }

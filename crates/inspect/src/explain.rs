@@ -64,18 +64,18 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
             let message = failure.message.as_ref().to_owned();
             return Err(Rejection::with(failure.status, failure.reason.into(), message));
         }
-        ListenerFilters::Ask(asked) if asked.is_empty() => query,
-        ListenerFilters::Ask(asked) => {
+        ListenerFilters::Ask(filters) if filters.is_empty() => query,
+        ListenerFilters::Ask(filters) => {
             explanation.listener_filters =
-                asked.iter().map(|auth| action::view_of_auth(auth, &path)).collect();
-            filtered = query.filtered(asked);
+                filters.iter().map(|auth| action::view_of_auth(auth, &path)).collect();
+            filtered = query.filtered(filters);
             &filtered
         }
     };
-    let asked = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
+    let plain = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
     let preflight = Preflight::of(&query.method, &query.headers[..])
-        .filter(|preflight| table.lookup(&asked().announced(*preflight)).is_some_and(handles_preflight));
-    let request = preflight.map_or_else(asked, |preflight| asked().announced(preflight));
+        .filter(|preflight| table.lookup(&plain().announced(*preflight)).is_some_and(handles_preflight));
+    let request = preflight.map_or_else(plain, |preflight| plain().announced(preflight));
     let traced = table.lookup_traced(&request);
     explanation.candidates = candidates::of(&traced, table, &request);
     let matched = traced.matched.ok_or_else(|| no_rule(table, explanation.candidates.len()))?;

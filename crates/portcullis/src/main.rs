@@ -1,4 +1,4 @@
-//! The `portcullis` binary; everything it does is in the library beside it.
+//! The `portcullis` binary; all its code is in the library target.
 #![forbid(unsafe_code)]
 
 use std::process::ExitCode;

@@ -89,7 +89,7 @@ impl Fleets {
         leading: watch::Receiver<bool>,
     ) -> Result<FleetObjects, FatalError> {
         let trust = match &config.certificates {
-            Some(folder) => server_tls::follow_files(folder)?,
+            Some(directory) => server_tls::follow_files(directory)?,
             None => {
                 let secret = &config.ca_secret;
                 let secret = ManagedSecret::new(client.clone(), &secret.namespace, &secret.name);

@@ -142,8 +142,8 @@ fn may_block(path: &Path) -> bool {
 
 impl Relay {
     fn start(destination: &Path) -> io::Result<Relay> {
-        let folder = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
-        let fifo = folder.path().join("lines");
+        let directory = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
+        let fifo = directory.path().join("lines");
         mkfifoat(CWD, &fifo, Mode::RUSR | Mode::WUSR)?;
         // Opening a FIFO for both reading and writing does not block.
         let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
@@ -156,6 +156,6 @@ impl Relay {
             }
             writer.flush(Instant::now() + LogWriter::FLUSH_TIMEOUT);
         })?;
-        Ok(Relay { fifo: fifo.to_string_lossy().into(), open, reader, _folder: folder })
+        Ok(Relay { fifo: fifo.to_string_lossy().into(), open, reader, _folder: directory })
     }
 }

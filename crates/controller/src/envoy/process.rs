@@ -68,7 +68,7 @@ fn default_logging() -> Logging {
 /// A running Envoy, and the directory of its xDS socket.
 pub(crate) struct EnvoyProcess {
     envoy: Envoy,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl EnvoyProcess {
@@ -78,8 +78,8 @@ impl EnvoyProcess {
             FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
         };
         // The directory has mode 0700, because the xDS resources contain private keys.
-        let folder = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
-        let socket = folder.path().join("discovery.sock");
+        let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
+        let socket = directory.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(unusable)?;
         let server = plane.server().clone();
         tokio::spawn(async move {
@@ -92,7 +92,7 @@ impl EnvoyProcess {
             FatalError::new(error.to_string())
                 .hint("--envoy takes the path of an Envoy binary, 1.40 or later")
         })?;
-        Ok(Self { envoy, folder })
+        Ok(Self { envoy, directory })
     }
 
     /// Completes with the cause if Envoy exits before it is first configured.
@@ -114,7 +114,7 @@ impl EnvoyProcess {
     /// Drains and stops Envoy.
     pub(crate) async fn end(self, patience: ShutdownTimeouts) {
         self.envoy.drain(patience).await;
-        if let Err(error) = self.folder.close() {
+        if let Err(error) = self.directory.close() {
             tracing::debug!(%error, "cannot remove the directory of Envoy's socket");
         }
     }

@@ -17,9 +17,9 @@ use tokio::sync::watch;
 use crate::mtls;
 
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory. The value is `None` until all three exist.
-pub(super) fn follow(folder: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
+pub(super) fn follow(directory: &Path) -> watch::Receiver<Option<Arc<ClientConfig>>> {
     let (sender, tls) = watch::channel(None);
-    mtls::follow(folder, None, sender, client);
+    mtls::follow(directory, None, sender, client);
     tls
 }
 

@@ -35,12 +35,12 @@ impl StateFile {
     /// Spawns the task that writes the latest configuration.
     ///
     /// If the directory cannot be created.
-    pub(super) fn open(folder: &Path, fleet: &str) -> Result<StateFile, FatalError> {
-        std::fs::create_dir_all(folder).map_err(|error| {
-            FatalError::new(format!("cannot create {}: {error}", folder.display()))
+    pub(super) fn open(directory: &Path, fleet: &str) -> Result<StateFile, FatalError> {
+        std::fs::create_dir_all(directory).map_err(|error| {
+            FatalError::new(format!("cannot create {}: {error}", directory.display()))
                 .hint("set --state-dir to a writable directory")
         })?;
-        let (file, fleet) = (folder.join(FILE), Arc::from(fleet));
+        let (file, fleet) = (directory.join(FILE), Arc::from(fleet));
         let (newest, latest) = watch::channel(None);
         let writing = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
         Ok(StateFile { file, fleet, newest, writing })
@@ -109,8 +109,8 @@ async fn ended(latest: &watch::Receiver<Option<ResourceCache>>) {
 
 /// Replaces the file atomically. Only its owner can read it.
 fn write(file: &Path, bytes: &[u8]) -> io::Result<()> {
-    let folder = file.parent().unwrap_or(Path::new("."));
-    let mut new = NamedTempFile::new_in(folder)?;
+    let directory = file.parent().unwrap_or(Path::new("."));
+    let mut new = NamedTempFile::new_in(directory)?;
     new.write_all(bytes)?;
     new.as_file().sync_all()?;
     new.persist(file).map(drop).map_err(|error| error.error)
@@ -125,8 +125,8 @@ mod tests {
     /// The latest configuration is written even if shutdown follows at once, with mode 0600.
     #[tokio::test]
     async fn the_latest_configuration_is_saved_at_shutdown() {
-        let folder = tempfile::tempdir().unwrap();
-        let state_file = StateFile::open(&folder.path().join("state"), "site/web").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let state_file = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
         assert_eq!(state_file.read(), None);
         let writer = state_file.writer();
         let mut held = ResourceCache::default();
@@ -139,11 +139,11 @@ mod tests {
         }
         drop(writer);
         state_file.end().await;
-        let file = folder.path().join("state").join(FILE);
+        let file = directory.path().join("state").join(FILE);
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        let again = StateFile::open(&folder.path().join("state"), "site/web").unwrap();
+        let again = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
         assert_eq!(again.read(), Some(held));
-        let of_another = StateFile::open(&folder.path().join("state"), "site/other").unwrap();
+        let of_another = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
         assert_eq!(of_another.read(), None);
     }
 }

@@ -54,14 +54,14 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
     }
     let table = L4Table::build(listener.protocol.l4_routes(), None, |_| ());
     // TCP and UDP listeners do not read the SNI, so all their routes match.
-    let asked = server_name.filter(|_| !forwards_everything(listener));
-    let route = table.lookup(asked).map(|entry| &entry.route);
+    let sni = server_name.filter(|_| !forwards_everything(listener));
+    let route = table.lookup(sni).map(|entry| &entry.route);
     explanation.losers = table
         .routes()
         .filter(|other| route.is_none_or(|route| !Arc::ptr_eq(route, other)))
         .map(|other| Loser {
             route: Object::of(&other.origin),
-            detail: why_not(other, route.map(|it| &**it), asked),
+            detail: why_not(other, route.map(|it| &**it), sni),
         })
         .collect();
     let route = route.ok_or_else(|| no_route(listener))?;
@@ -135,9 +135,9 @@ fn listener<'p>(
             Rejection::closed(Reason::UnknownServerName, message.to_owned())
         }
         (scheme, _) => {
-            let spoken: Vec<&str> = port.listeners.iter().map(|one| one.protocol.as_str()).collect();
-            let (spoken, asked) = (spoken.join(", "), scheme.transport_name());
-            let message = format!("port {} serves {spoken} and has no {asked} listener", query.port);
+            let protocols: Vec<&str> = port.listeners.iter().map(|one| one.protocol.as_str()).collect();
+            let (protocols, transport) = (protocols.join(", "), scheme.transport_name());
+            let message = format!("port {} serves {protocols} and has no {transport} listener", query.port);
             Rejection::closed(Reason::NoListener, message)
         }
     })

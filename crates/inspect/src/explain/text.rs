@@ -98,13 +98,13 @@ impl Page {
 }
 
 fn request(explanation: &Explanation) -> String {
-    let asked = &explanation.request;
-    let port = match (asked.scheme, asked.port) {
+    let request = &explanation.request;
+    let port = match (request.scheme, request.port) {
         ("http", 80) | ("https", 443) => String::new(),
         (_, port) => format!(":{port}"),
     };
-    let query = asked.query.as_ref().map(|query| format!("?{query}")).unwrap_or_default();
-    format!("{} {}://{}{port}{}{query}", asked.method, asked.scheme, asked.host, asked.path)
+    let query = request.query.as_ref().map(|query| format!("?{query}")).unwrap_or_default();
+    format!("{} {}://{}{port}{}{query}", request.method, request.scheme, request.host, request.path)
 }
 
 fn outcome(explanation: &Explanation) -> String {
@@ -235,8 +235,8 @@ fn retry(retry: &RetryView) -> String {
 fn backend(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
     let share = (backend.share * 10.0).round() / 10.0;
-    let asked = format!("as {}{}", backend.host, backend.path);
-    let mut lines = vec![format!("{share}% {}{port} {asked}", object(&backend.object))];
+    let target = format!("as {}{}", backend.host, backend.path);
+    let mut lines = vec![format!("{share}% {}{port} {target}", object(&backend.object))];
     lines.extend(backend.filters.iter().map(|one| format!("  {}", filter(one))));
     for endpoint in &backend.endpoints {
         lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, use_of(endpoint)));

@@ -16,7 +16,7 @@ use crate::exit::Outcome;
 pub(crate) struct Docs {
     /// The directory to write to
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// A page: its file name and text.
@@ -33,7 +33,7 @@ fn pages() -> [Page; 3] {
 impl Docs {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         for (name, text) in pages() {
-            let path = self.folder.join(name);
+            let path = self.directory.join(name);
             std::fs::write(&path, text)
                 .map_err(|error| FatalError::new(format!("cannot write {}: {error}", path.display())))?;
         }
@@ -48,8 +48,8 @@ mod tests {
     use super::*;
 
     fn written(name: &str) -> String {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
-        std::fs::read_to_string(folder.join(name)).unwrap_or_default()
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
+        std::fs::read_to_string(directory.join(name)).unwrap_or_default()
     }
 
     #[test]

@@ -15,12 +15,12 @@ use crate::exit::Outcome;
 pub(crate) struct Install {
     /// The target directory
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Install {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let target = self.folder.join("portcullis");
+        let target = self.directory.join("portcullis");
         let failed =
             |error: io::Error| FatalError::new(format!("cannot write {}: {error}", target.display()));
         copy(&target).map_err(failed)?;

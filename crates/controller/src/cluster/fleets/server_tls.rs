@@ -129,17 +129,17 @@ impl CaManager {
 }
 
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory.
-pub(super) fn follow_files(folder: &Path) -> Result<TlsReceiver, FatalError> {
+pub(super) fn follow_files(directory: &Path) -> Result<TlsReceiver, FatalError> {
     let trusted = |own: &IssuedCertificate| Ok(ServerTls { ca: None, server: server(own)? });
-    let read = mtls::read(folder).and_then(|own| Ok((trusted(&own)?, own)));
+    let read = mtls::read(directory).and_then(|own| Ok((trusted(&own)?, own)));
     let (first, own) = read.map_err(|problem| {
-        FatalError::new(format!("--xds-certificates {}: {problem}", folder.display())).hint(format!(
+        FatalError::new(format!("--xds-certificates {}: {problem}", directory.display())).hint(format!(
             "the directory must contain ca.crt, tls.crt and tls.key, and the certificate must have the URI SAN {}",
             identity::CONTROLLER
         ))
     })?;
     let (sender, trust) = watch::channel(Some(Arc::new(first)));
-    mtls::follow(folder, Some(own), sender, trusted);
+    mtls::follow(directory, Some(own), sender, trusted);
     Ok(trust)
 }
 

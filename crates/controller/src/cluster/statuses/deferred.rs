@@ -67,13 +67,13 @@ mod tests {
         assert_eq!(
             deferred.overdue(late),
             BTreeSet::from([key("a"), key("b")]),
-            "it was not looked at before"
+            "still overdue: it was not handled"
         );
 
         assert!(!deferred.defers(&key("a"), late, late + Duration::from_secs(1)));
         assert_eq!((deferred.next(), deferred.overdue(late)), (Some(late), BTreeSet::from([key("b")])));
         deferred.finish(&key("b"));
         assert_eq!((deferred.next(), deferred.overdue(late)), (None, BTreeSet::new()));
-        assert!(deferred.defers(&key("b"), late, late + Duration::from_secs(1)), "it waits anew");
+        assert!(deferred.defers(&key("b"), late, late + Duration::from_secs(1)), "a new deferral starts");
     }
 }

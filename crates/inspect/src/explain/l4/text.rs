@@ -8,8 +8,8 @@ use crate::render::Paint;
 /// Renders an explanation as lines of text.
 pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> String {
     let mut page = Page::new(paint);
-    let asked = &explanation.connection;
-    page.title(&format!("{}://{}:{}", asked.scheme, asked.host, asked.port));
+    let view = &explanation.connection;
+    page.title(&format!("{}://{}:{}", view.scheme, view.host, view.port));
     let message = explanation.message.as_deref().unwrap_or_default();
     let summary = match (explanation.outcome, explanation.reason) {
         (Outcome::Forward, _) => paint.good(passed(explanation)),

@@ -1,4 +1,4 @@
-//! Findings about files that do not matter for the Gateways of a cluster.
+//! Diagnostics about files that are irrelevant to the Gateways of a cluster.
 
 use portcullis_api::admission::rules::INGRESS_NOT_READ;
 use portcullis_api::{Diagnostic, Kind, ObjectKey};
