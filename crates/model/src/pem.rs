@@ -43,7 +43,7 @@ pub enum PemMistake {
     Encrypted,
 }
 
-/// One block; `body` is none if its BEGIN or END line is damaged or missing.
+/// One block; `body` is `None` if its BEGIN or END line is damaged or missing.
 struct Block<'a> {
     label: &'a str,
     body: Option<&'a str>,
@@ -85,7 +85,7 @@ pub(crate) fn mistake(pem: &[u8]) -> Option<PemMistake> {
     })
 }
 
-/// PKCS #8 says it in the label, OpenSSL's traditional format in a header (RFC 1421 §4.6.1.1).
+/// PKCS #8 marks encryption in the label, OpenSSL's traditional format in a header (RFC 1421 §4.6.1.1).
 fn is_encrypted(block: &Block<'_>) -> bool {
     block.label == "ENCRYPTED PRIVATE KEY" || block.body.is_some_and(|body| body.contains("4,ENCRYPTED"))
 }

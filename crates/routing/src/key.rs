@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// What fits into 32 bytes beside the length and the tag.
+/// The inline capacity: 32 bytes, less the length and the tag.
 const SHORT: usize = 30;
 
 /// A key's bytes. Short keys are stored inline, so comparing them needs no extra memory access. Cloning never

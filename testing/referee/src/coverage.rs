@@ -56,7 +56,7 @@ impl Claim {
 }
 
 impl Trial {
-    /// A trial of an object in this version.
+    /// A test case for an object in this version.
     pub fn new(name: String, number: usize, version: &Version, mut object: Value, claim: Claim) -> Self {
         object["apiVersion"] = Value::from(version.api_version.as_str());
         Self { name, version: number, object, claim, by_hand: false }

@@ -96,7 +96,7 @@ object! {
     pub struct TcpProbe {
         /// What to send.
         pub send: Option<Payload>,
-        /// What must come back.
+        /// The expected response.
         pub receive: Option<Payload>,
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct Clusters {
     sets: Arc<EndpointSets>,
     /// The proxy's locality.
     locality: Locality,
-    /// Updated clusters that the workers have not been told about yet.
+    /// Updated clusters that the workers have not received yet.
     updated: Vec<Arc<Cluster>>,
     /// Backends with a cluster that is no longer used.
     dropped: (Sender<EndpointsKey>, Receiver<EndpointsKey>),

@@ -240,7 +240,7 @@ fn one_application_protocol_binds_clients_that_name_none() {
     }
 }
 
-/// HTTP and HTTPS share a port, told apart by the first byte.
+/// HTTP and HTTPS share a port, distinguished by the first byte.
 #[test]
 fn http_and_https_share_a_port() {
     let backend = Backend::named("web");

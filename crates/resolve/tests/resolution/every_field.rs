@@ -77,7 +77,7 @@ fn every_field_is_tested_or_reported() {
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
-/// Reports where an engine's treatment of a field differs from its row.
+/// Reports where an engine's handling of a field differs from its row.
 fn of_row(
     engine: &str,
     field: &str,

@@ -226,7 +226,7 @@ impl RequestReceiver {
         if unexpected { Err(ReceiveError::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
     }
 
-    /// Ready when there are bytes, or none will come (false).
+    /// Ready when bytes are available. False at the end of the stream.
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         if self.bytes.is_empty() && !self.ended {
             match ready!(pin!(self.stream.read_chunk(READ, true)).poll(cx)) {

@@ -98,7 +98,7 @@ fn envoy_keeps_it_for_its_client() {
     check(&["--envoy", envoy.to_str().unwrap()]);
 }
 
-/// Serves manifests whose filters lead to the Service `b`. `test` gets a function that sends a request with some header lines
+/// Serves manifests whose filters refer to the Service `b`. `test` gets a function that sends a request with some header lines
 /// as a new client, and returns the one request that `b` received for it.
 fn with_service(
     engine: &[&str],
