@@ -54,7 +54,7 @@ impl RejectedRule {
         match self.replacement {
             // A rule that protects nothing does not close its whole host.
             Replacement::Widened if !self.rule.is_protected() => {
-                rule.matches.retain(|one| !widens_to_all(one))
+                rule.matches.retain(|one| !widens_to_all(one));
             }
             Replacement::Failing | Replacement::Widened => {}
             Replacement::Nothing => rule.matches.clear(),

@@ -187,7 +187,7 @@ impl MockEnvoy {
             self.sent += 1;
             match self.rejects(&variant, all.len()) {
                 Some(error_message) => {
-                    assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue)
+                    assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue);
                 }
                 None => {
                     served(&variant);

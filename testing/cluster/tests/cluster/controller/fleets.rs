@@ -200,7 +200,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
     let other = tempfile::tempdir().unwrap();
     symlink(&mounted.0, other.path().join("certificates")).unwrap();
     fixture.start_envoy(STRANGER, &format!("{SITE}/other"), other.path(), "1").await;
-    let refused = "does not speak for its node";
+    let refused = "is not valid for its node";
     wait_for_async("the stranger is refused", async || {
         fixture.log(CONTROLLER).contains(refused).then_some(())
     })
