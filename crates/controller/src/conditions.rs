@@ -107,7 +107,7 @@ impl ConditionTracker {
         let mut transitions = Vec::new();
         let mut set_transition_times = |part: String, before: Option<&Value>, after: &mut Value| {
             set_transition_times(before, after, now, |condition, known| {
-                transitions.push(transition(object, &part, condition, known))
+                transitions.push(transition(object, &part, condition, known));
             });
         };
         set_transition_times(String::new(), Some(before), &mut status);

@@ -40,7 +40,7 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
     explanation.retry = rule.retry.as_ref().map(retry);
     match &rule.action {
         Action::Fail(failure) => {
-            respond(explanation, failure.status, failure.reason.as_str(), &failure.message)
+            respond(explanation, failure.status, failure.reason.as_str(), &failure.message);
         }
         Action::Redirect(redirect) => {
             let location = match url.location(redirect, listener, query) {

@@ -50,7 +50,7 @@ impl Query {
                 let mut explanation = l4::explain(model, query);
                 explanation.not_served = offline.unserved_routes(&query.host, query.listener_port());
                 live.iter().for_each(|report| {
-                    admin::overlay(report, query.transport_name(), explanation.endpoints())
+                    admin::overlay(report, query.transport_name(), explanation.endpoints());
                 });
                 Layer::L4(Box::new(explanation))
             }

@@ -128,7 +128,7 @@ impl FleetAckState {
         update_proxy(&mut fleet.proxies, node, event);
         match event {
             Event::Disconnected { .. } if fleet.proxies.is_empty() => {
-                fleet.absent_after = now + RECONNECT_GRACE
+                fleet.absent_after = now + RECONNECT_GRACE;
             }
             Event::Settled { node, generation } if *generation == fleet.generation => {
                 if let Some(proxy) = fleet.proxies.get_mut(&node.id) {
