@@ -178,3 +178,15 @@ fn a_port_that_cannot_be_bound_is_nacked_and_retried() {
     });
     assert_eq!(ask(other).as_deref(), Some("one"));
 }
+
+/// The `--state-dir` of release 0.1.0: a listener on port 19871 that redirects `/old`, and a Service without endpoints.
+#[test]
+fn a_state_dir_of_format_version_1_is_served_without_a_controller() {
+    let home = ProxyFiles::of(&authority(), FLEET);
+    fs::create_dir_all(home.cache().parent().unwrap()).unwrap();
+    fs::copy(crate::stored_formats::golden("state-dir/configuration"), home.cache()).unwrap();
+    let mut proxy = home.start(SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free())));
+    proxy.wait_until_ready();
+    let get = |path| http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, 19_871)), "any.test", path).unwrap();
+    assert_eq!([get("/old").status, get("/").status], [301, 503]);
+}

@@ -1,0 +1,45 @@
+//! What release 0.1.0 stored or sent (format version 1) is still read, and written the same way.
+//!
+//! The golden files must never be regenerated. The `--state-dir` is tested in `proxy`, and the controller-to-proxy
+//! format beside its encoder.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use portcullis_fleet::ca::CertificateAuthority;
+use portcullis_proxy::{DrainingRelays, Identity};
+
+pub(crate) fn golden(name: &str) -> PathBuf {
+    portcullis_e2e::program::root().join("testing/e2e/tests/e2e/stored_formats/v1").join(name)
+}
+
+/// The Secret is in the middle of a CA rotation: created on 2026-01-01, with a next key from 250 days later.
+#[test]
+fn the_xds_secret_opens_whole_and_its_rotation_completes() {
+    let names = ["ca.crt", "next.crt", "next.key", "signer.crt", "signer.key"];
+    let read = |name| fs::read_to_string(golden("xds-secret").join(name)).unwrap();
+    let stored: BTreeMap<&str, String> = names.map(|name| (name, read(name))).into();
+    let data = stored.iter().map(|(name, pem)| ((*name).to_owned(), pem.clone().into_bytes())).collect();
+    let ca = CertificateAuthority::read(&data).unwrap();
+    assert_eq!(ca.data(), stored);
+
+    let day = Duration::from_secs(86_400);
+    let later = SystemTime::UNIX_EPOCH + Duration::from_secs(1_767_225_600) + day * 252;
+    let rotated = ca.renewed(later, day).unwrap().unwrap().data();
+    assert_eq!(rotated["signer.key"], stored["next.key"]);
+}
+
+#[test]
+fn takeover_messages_are_read_and_written_unchanged() {
+    let stored = fs::read(golden("takeover/identity.json")).unwrap();
+    let identity: Identity = serde_json::from_slice(&stored).unwrap();
+    assert_eq!(serde_json::to_vec(&identity).unwrap(), stored);
+
+    let stored = fs::read(golden("takeover/relays.json")).unwrap();
+    let one_per_worker = [(); 2].map(|()| OwnedFd::from(File::open("/dev/null").unwrap()));
+    let relays = DrainingRelays::from_parts(&stored, one_per_worker.into()).unwrap();
+    assert_eq!(relays.into_parts().unwrap().0, stored);
+}
