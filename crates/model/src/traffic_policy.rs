@@ -30,9 +30,9 @@ impl TrafficPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LoadBalancer {
-    /// Prefers endpoints with fewer active requests.
+    /// Round robin in the native proxy, least request in Envoy.
     #[default]
-    LeastRequest,
+    EngineDefault,
     /// Sends requests with the same key to the same endpoint. Requests without the key are spread over all endpoints.
     ConsistentHash(HashKey),
 }

@@ -30,7 +30,7 @@ impl ConsistentHash {
     /// `None` if the balancer does not hash.
     pub(super) fn new<'a>(balancer: &LoadBalancer, addresses: impl Iterator<Item = &'a str>) -> Option<Self> {
         match balancer {
-            LoadBalancer::LeastRequest => None,
+            LoadBalancer::EngineDefault => None,
             LoadBalancer::ConsistentHash(key) => {
                 let endpoints = addresses.map(|address| hash(0, address.as_bytes())).collect();
                 Some(ConsistentHash { key: key.clone(), endpoints })

@@ -10,7 +10,7 @@ use portcullis_model::{HashKey, LoadBalancer};
 /// Envoy's load balancer. Consistent hashing is Maglev, as in Envoy Gateway.
 pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
     match balancer {
-        LoadBalancer::LeastRequest => LbPolicy::LeastRequest,
+        LoadBalancer::EngineDefault => LbPolicy::LeastRequest,
         LoadBalancer::ConsistentHash(_) => LbPolicy::Maglev,
     }
 }
@@ -18,7 +18,7 @@ pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
 /// The hash key of HTTP requests. It is set on the cluster, so that changing it touches no route table.
 pub(super) fn http_hash_policy(balancer: &LoadBalancer) -> Vec<HashPolicy> {
     let key = match balancer {
-        LoadBalancer::LeastRequest => return Vec::new(),
+        LoadBalancer::EngineDefault => return Vec::new(),
         LoadBalancer::ConsistentHash(HashKey::Header(name)) => {
             PolicySpecifier::Header(Header { header_name: name.as_str().to_owned(), regex_rewrite: None })
         }

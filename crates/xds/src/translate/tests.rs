@@ -179,9 +179,9 @@ fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
     };
     model.ports.insert(address(1), Port { listeners: vec![Arc::new(tcp)].into() }.into());
     for balancer in [
-        LoadBalancer::LeastRequest,
+        LoadBalancer::EngineDefault,
         LoadBalancer::ConsistentHash(HashKey::SourceAddress),
-        LoadBalancer::LeastRequest,
+        LoadBalancer::EngineDefault,
     ] {
         let mut changed = Cluster::new(cluster(1), None);
         changed.policy.load_balancer = balancer;

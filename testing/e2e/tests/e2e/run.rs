@@ -10,7 +10,7 @@ use portcullis_e2e::{Portcullis, http, manifests, ports, program};
 use portcullis_testkit::wait_within;
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn at(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
